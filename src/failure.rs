@@ -1,8 +1,9 @@
-//! Exit codes, and the failures that lead to them. One place decides code and hint.
+//! Exit codes, and the failures that lead to them.
 
 use std::fmt;
 
-/// The exit codes of every command, worst first where several apply: 3, 8, 4. An API; documented in `docs/exit-codes.md`.
+/// The exit codes of every command. If several apply, the first of 3, 8, 4 counts. They are a
+/// stable interface, documented in `docs/exit-codes.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Exit {
     Ok,
@@ -71,7 +72,7 @@ impl Exit {
 
 /// The kinds of failure that callers distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FailureKind {
     /// Bad arguments or an unusable kubeconfig entry named by them.
     Usage,
     /// The named object does not exist.
@@ -95,8 +96,8 @@ pub enum Kind {
     Other,
 }
 
-impl Kind {
-    /// One word for machines.
+impl FailureKind {
+    /// The machine-readable name of this kind of failure.
     #[must_use]
     pub const fn reason(self) -> &'static str {
         match self {
@@ -115,16 +116,17 @@ impl Kind {
     }
 }
 
-/// A failure for the user: one sentence of what and why, and a hint of what to do.
+/// A failure shown to the user: one sentence that says what failed and why, and a hint about what
+/// to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    pub kind: Kind,
+    pub kind: FailureKind,
     pub message: String,
     pub hint: Option<String>,
 }
 
 impl Failure {
-    pub fn new(kind: Kind, message: impl Into<String>) -> Self {
+    pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self {
             kind,
             message: message.into(),
@@ -138,24 +140,26 @@ impl Failure {
         self
     }
 
-    /// The same, with `more` added to the message.
+    /// Appends `detail` to the message, after a semicolon.
     #[must_use]
-    pub fn and(mut self, more: &str) -> Self {
-        self.message = format!("{}; {more}", self.message);
+    pub fn with_detail(mut self, detail: &str) -> Self {
+        self.message = format!("{}; {detail}", self.message);
         self
     }
 
     #[must_use]
-    pub const fn exit(&self) -> Exit {
+    pub const fn exit_code(&self) -> Exit {
         match self.kind {
-            Kind::Usage => Exit::Usage,
-            Kind::Forbidden => Exit::Forbidden,
-            Kind::TimedOut => Exit::TimedOut,
-            Kind::Declined => Exit::Declined,
-            Kind::Interrupted => Exit::Interrupted,
-            Kind::Refused => Exit::Refused,
-            Kind::Unobserved | Kind::Unreachable | Kind::Unauthorized => Exit::Unobserved,
-            Kind::NotFound | Kind::Other => Exit::Failed,
+            FailureKind::Usage => Exit::Usage,
+            FailureKind::Forbidden => Exit::Forbidden,
+            FailureKind::TimedOut => Exit::TimedOut,
+            FailureKind::Declined => Exit::Declined,
+            FailureKind::Interrupted => Exit::Interrupted,
+            FailureKind::Refused => Exit::Refused,
+            FailureKind::Unobserved | FailureKind::Unreachable | FailureKind::Unauthorized => {
+                Exit::Unobserved
+            }
+            FailureKind::NotFound | FailureKind::Other => Exit::Failed,
         }
     }
 }

@@ -1,134 +1,161 @@
-//! `kubectl mariadb`: what is true of a MariaDB cluster on Kubernetes, what to do, and doing it safely.
+//! `kubectl mariadb` diagnoses MariaDB clusters on Kubernetes, suggests repairs, and carries them
+//! out safely.
+//!
+//! This crate is a program. Its library exists for the tests and benchmarks: only [`run`], with
+//! [`Process`] and [`Exit`], stays the same between releases.
 //!
 //! Data flows one way, see `docs/architecture.md`:
 //! arguments → request → `observe` → snapshot → `decide` → `output`.
 
-pub mod api;
-pub mod carry_out;
-pub mod cli;
-pub mod commands;
-pub mod decide;
+mod api;
+mod carry_out;
+mod cli;
+mod commands;
+mod decide;
 pub mod failure;
-#[cfg(test)]
-mod files_tests;
-#[cfg(test)]
-mod generated;
-pub mod model;
-pub mod observe;
-pub mod output;
+#[doc(hidden)]
+pub mod internal;
+mod model;
+mod observe;
+mod output;
 pub mod process;
+#[cfg(test)]
+mod tests;
 
 use cli::backup::{BackupArgs, BackupVerb};
 use cli::galera::{GaleraArgs, GaleraVerb};
-use cli::pvc::{Pvc, PvcVerb};
-use cli::{Request, Verb};
+use cli::pvc::{PvcArgs, PvcVerb};
+use cli::{CommandLine, TopLevelCommand};
 use failure::Exit;
 use output::Printer;
-use output::command_line::OwnFlags;
+use output::command_line::InheritedFlags;
 use process::Process;
 
 /// Runs the program: parses the command line, runs the command, writes the result.
 pub fn run(mut process: Process) -> Exit {
-    if let Some(words) = cli::complete::asked(&process.args) {
-        return commands::complete::run(&words, &process).write(&mut process.stdout);
+    if let Some(words) = cli::complete::words_to_complete(&process.args) {
+        return commands::complete::complete_words(&words, &process).write_to(&mut process.stdout);
     }
-    let mut request = match cli::parse(std::mem::take(&mut process.args), process.terminal.width) {
-        Ok(request) => request,
-        Err(stop) => return output::stop(&mut process, &stop),
-    };
+
+    let mut request =
+        match cli::parse_command_line(std::mem::take(&mut process.args), process.terminal.width) {
+            Ok(request) => request,
+            Err(early_exit) => return output::print_early_exit(&mut process, &early_exit),
+        };
+
     let mut printer = Printer::new(&mut process, request.output);
-    request.connection.log = printer.log(request.connection.verbosity);
+    request.connection.log = printer.request_log(request.connection.verbosity);
     // The commands in an explanation are examples, and belong to no cluster.
-    if !matches!(request.verb, Verb::Explain(_)) {
+    if !matches!(request.verb, TopLevelCommand::Explain(_)) {
         let password_from = request.password_from.as_ref();
-        printer.set_flags(OwnFlags::new(&request.connection, password_from, false));
+        printer.set_connection_flags(InheritedFlags::new(
+            &request.connection,
+            password_from,
+            false,
+        ));
     }
-    answer(&request, &mut process, &mut printer)
+
+    dispatch_command(&request, &mut process, &mut printer)
 }
 
-fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Exit {
+fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut Printer) -> Exit {
     match &request.verb {
-        Verb::Completion(cli::Completion {
+        TopLevelCommand::Completion(cli::CompletionArgs {
             shell: Some(shell), ..
-        }) => printer.text(output::completion::script(*shell)),
-        Verb::Completion(_) => {
-            match commands::completion::install(process.env.get("PATH").map_or("", String::as_str))
-            {
-                Ok(link) => printer.text(&output::completion::installed(&link)),
-                Err(failure) => printer.fail(&failure),
+        }) => printer.print_raw(output::completion::completion_script(*shell)),
+        TopLevelCommand::Completion(_) => {
+            match commands::completion::install_completion_link(
+                process.env.get("PATH").map_or("", String::as_str),
+            ) {
+                Ok(link) => printer.print_raw(&output::completion::installed_message(&link)),
+                Err(failure) => printer.print_failure(&failure),
             }
         }
-        Verb::Explain(cli::Explain { code: None }) => printer.show(&commands::explain::list()),
-        Verb::Explain(cli::Explain { code: Some(code) }) => {
-            match commands::explain::explain(code) {
-                Ok(explanation) => printer.show(&explanation),
-                Err(failure) => printer.fail(&failure),
+        TopLevelCommand::Explain(cli::ExplainArgs { code: None }) => {
+            printer.print_result(&commands::explain::list_explanations())
+        }
+        TopLevelCommand::Explain(cli::ExplainArgs { code: Some(code) }) => {
+            match commands::explain::explain_code(code) {
+                Ok(explanation) => printer.print_result(&explanation),
+                Err(failure) => printer.print_failure(&failure),
             }
         }
-        Verb::Wait(args) => commands::wait::run(request, args, process, printer),
-        Verb::CanStop(args) => commands::can_stop::run(request, args, process, printer),
-        Verb::Status(args) if args.settled => {
-            commands::settled::run(request, args, process, printer)
+        TopLevelCommand::Wait(args) => commands::wait::run_wait(request, args, process, printer),
+        TopLevelCommand::CanStop(args) => {
+            commands::can_stop::run_can_stop(request, args, process, printer)
         }
-        Verb::Status(args) if args.watch => commands::watch::run(request, args, process, printer),
-        Verb::Sql(args) => commands::sql::run(request, args, process, printer),
-        Verb::Galera(GaleraArgs {
+        TopLevelCommand::Status(args) if args.settled => {
+            commands::settled::run_settled_status(request, args, process, printer)
+        }
+        TopLevelCommand::Status(args) if args.watch => {
+            commands::watch::run_status_watch(request, args, process, printer)
+        }
+        TopLevelCommand::Sql(args) => commands::sql::run(request, args, process, printer),
+        TopLevelCommand::Galera(GaleraArgs {
             verb: GaleraVerb::Grastate(args),
-        }) => commands::galera::grastate(request, args, process, printer),
-        Verb::Galera(GaleraArgs {
+        }) => commands::galera::run_grastate(request, args, process, printer),
+        TopLevelCommand::Galera(GaleraArgs {
             verb: GaleraVerb::Recover(args),
-        }) => commands::operation::recover(request, args, process, printer),
-        Verb::Galera(GaleraArgs {
+        }) => commands::operation::run_galera_recover(request, args, process, printer),
+        TopLevelCommand::Galera(GaleraArgs {
             verb: GaleraVerb::Bootstrap(args),
-        }) => commands::operation::bootstrap(request, args, process, printer),
-        Verb::Change(verb) => commands::operation::change(request, verb, process, printer),
-        Verb::Pvc(Pvc {
+        }) => commands::operation::run_galera_bootstrap(request, args, process, printer),
+        TopLevelCommand::Change(verb) => {
+            commands::operation::run_change_command(request, verb, process, printer)
+        }
+        TopLevelCommand::Pvc(PvcArgs {
             verb: PvcVerb::List(args),
-        }) => commands::pvc::list(request, args, process, printer),
-        Verb::Pvc(Pvc {
+        }) => commands::pvc::run_pvc_list(request, args, process, printer),
+        TopLevelCommand::Pvc(PvcArgs {
             verb: PvcVerb::Prune(args),
-        }) => commands::operation::prune(request, args, process, printer),
-        Verb::Pvc(Pvc {
+        }) => commands::operation::run_pvc_prune(request, args, process, printer),
+        TopLevelCommand::Pvc(PvcArgs {
             verb: PvcVerb::Expand(args),
-        }) => commands::operation::expand(request, args, process, printer),
-        Verb::Restore(args) => {
+        }) => commands::operation::run_pvc_expand(request, args, process, printer),
+        TopLevelCommand::Restore(args) => {
             match commands::backup::resolve_restore_source(request, args, process) {
-                Ok(args) => commands::operation::restore(request, &args, process, printer),
-                Err(failure) => printer.fail(&failure),
+                Ok(args) => commands::operation::run_restore(request, &args, process, printer),
+                Err(failure) => printer.print_failure(&failure),
             }
         }
-        Verb::Backup(BackupArgs {
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Create(args),
-        }) => commands::backup::create(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_create(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Schedule(args),
-        }) => commands::backup::schedule(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_schedule(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::List(args),
-        }) => commands::backup::list(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_list(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Prune(args),
-        }) => commands::backup::prune(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_prune(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Show(args),
-        }) => commands::backup::show(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_show(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Verify(args),
-        }) => commands::backup::verify(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_verify(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Errant(args),
-        }) => commands::backup::errant(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_errant(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Extract(args),
-        }) => commands::backup::extract(request, args, process, printer),
-        Verb::Backup(BackupArgs {
+        }) => commands::backup::run_backup_extract(request, args, process, printer),
+        TopLevelCommand::Backup(BackupArgs {
             verb: BackupVerb::Logs(args),
-        }) => commands::backup::logs(request, args, process, printer),
-        Verb::VerifyData(args) => commands::verify_data::run(request, args, process, printer),
-        Verb::Operation(args) => {
-            commands::operation::operations(request, &args.verb, process, printer)
+        }) => commands::backup::run_backup_logs(request, args, process, printer),
+        TopLevelCommand::VerifyData(args) => {
+            commands::verify_data::run_verify_data(request, args, process, printer)
         }
-        Verb::Status(args) => commands::status::run(request, args, process, printer),
-        Verb::Version(args) => commands::version::run(request, args, process, printer),
+        TopLevelCommand::Operation(args) => {
+            commands::operation::run_operation_command(request, &args.verb, process, printer)
+        }
+        TopLevelCommand::Status(args) => {
+            commands::status::run_status(request, args, process, printer)
+        }
+        TopLevelCommand::Version(args) => {
+            commands::version::run_version(request, args, process, printer)
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Arguments, environment, time, streams and terminal, as one value.
 //!
-//! Nothing else in the program reads them, so a test can run the whole program inside its own process.
+//! Nothing else in the program reads them, so a test can run the whole program inside its own
+//! process.
 
 pub mod keys;
 
@@ -13,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
-/// What a run of the program can see of the world, apart from the API server.
+/// Everything that a run of the program uses from its environment, apart from the API server.
 pub struct Process {
-    /// As the system gives them: the program's own name first.
+    /// The command line, starting with the name of the program.
     pub args: Vec<OsString>,
     pub env: BTreeMap<String, String>,
     pub home: Option<PathBuf>,
@@ -33,21 +34,22 @@ pub struct Process {
     pub pace: Pace,
 }
 
-/// How fast an operation moves.
+/// The intervals and time limits of the operation loop. Tests shorten them.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// Between two checks while the command waits.
+    /// The interval between two checks while the command waits.
     pub check: Duration,
-    /// Between the two samples that a first step needs (safety G1).
+    /// The interval between the two samples that the first step of an operation requires (safety
+    /// G1).
     pub settle: Duration,
-    /// Between two heartbeats.
     pub beat: Duration,
-    /// How long a heartbeat must not change before another run may take over (safety E1).
+    /// How long a heartbeat must stay unchanged before another run may take over the operation
+    /// (safety E1).
     pub silence: Duration,
     /// How long to wait for an API server that does not respond.
     pub patience: Duration,
-    /// How long members that can reach each other again may take to form one component: about two seconds (experiment V24), and more
-    /// if a container is in CrashLoopBackOff.
+    /// How long members that can reach each other again may take to form one component: about two
+    /// seconds (experiment V24), and more if a container is in CrashLoopBackOff.
     pub reform: Duration,
 }
 
@@ -65,15 +67,15 @@ impl Default for Pace {
     }
 }
 
-/// Where "now" comes from.
+/// The source of the current time.
 #[derive(Clone, Copy, Debug)]
 pub enum Clock {
     System,
     Fixed(Timestamp),
-    /// It was `start` at `began`.
+    /// A clock that showed `start` at the instant `started_at`, and advances in real time.
     Running {
         start: Timestamp,
-        began: Instant,
+        started_at: Instant,
     },
 }
 
@@ -83,7 +85,7 @@ impl Clock {
         match self {
             Self::System => Timestamp::now(),
             Self::Fixed(at) => at,
-            Self::Running { start, began } => start + began.elapsed(),
+            Self::Running { start, started_at } => start + started_at.elapsed(),
         }
     }
 }
@@ -94,21 +96,23 @@ pub struct Terminal {
     pub stdin_is: bool,
     pub stdout_is: bool,
     pub stderr_is: bool,
-    /// Columns of the terminal that stdout is; `None`: it is none.
+    /// The width in columns; `None` if stdout is not a terminal.
     pub width: Option<u16>,
-    /// Its lines.
+    /// The height in lines; `None` if stdout is not a terminal.
     pub height: Option<u16>,
-    /// It is the one of this process, so that its size can change, and keys can be read as they are pressed.
+    /// Whether this is the real terminal of the process, so that its size can change and keys can
+    /// be read as they are pressed.
     pub own: bool,
 }
 
 impl Terminal {
-    /// With the size that it has now.
+    /// Returns a copy with the current width and height of the real terminal.
     #[must_use]
     pub fn measured(self) -> Self {
         if !self.own {
             return self;
         }
+
         let size = terminal_size::terminal_size().filter(|_| self.stdout_is);
         Self {
             width: size.map(|(width, _)| width.0),
@@ -119,7 +123,7 @@ impl Terminal {
 }
 
 impl Process {
-    /// The process we are.
+    /// Captures the arguments, environment and streams of the running program.
     #[must_use]
     pub fn real() -> Self {
         let stdout_is = io::stdout().is_terminal();
@@ -130,10 +134,11 @@ impl Process {
             own: true,
             ..Terminal::default()
         };
+
         Self {
             args: std::env::args_os().collect(),
             env: std::env::vars_os()
-                .map(|(name, value)| (lossy(name), lossy(value)))
+                .map(|(name, value)| (into_lossy_string(name), into_lossy_string(value)))
                 .collect(),
             home: std::env::home_dir(),
             clock: Clock::System,
@@ -142,26 +147,26 @@ impl Process {
             stderr: Box::new(io::stderr()),
             terminal: terminal.measured(),
             signals: true,
-            who: who(),
+            who: user_at_host(),
             pace: Pace::default(),
         }
     }
 
-    /// A name for this run that no other run has.
+    /// Generates a random id that identifies this run of the program.
     #[must_use]
     pub fn session(&self) -> String {
         use std::hash::{BuildHasher as _, Hasher as _};
-        // Each is seeded by the system's randomness.
-        let word = || {
+        // Each `RandomState` is seeded with randomness from the operating system.
+        let random_u64 = || {
             std::collections::hash_map::RandomState::new()
                 .build_hasher()
                 .finish()
         };
-        format!("{:016x}{:016x}", word(), word())
+        format!("{:016x}{:016x}", random_u64(), random_u64())
     }
 
-    /// A process made for a test: these arguments (without the program's name), an empty environment, no terminal, and
-    /// streams that are kept.
+    /// Creates a process for a test: the given arguments (without the program's name), an empty
+    /// environment, no terminal, and output streams that are captured.
     #[must_use]
     pub fn captured<A: Into<OsString>>(
         args: impl IntoIterator<Item = A>,
@@ -187,12 +192,12 @@ impl Process {
     }
 }
 
-/// Runs the asynchronous part of a command. Ctrl-C and SIGTERM end it if `signals` is set.
+/// Runs the asynchronous part of a command. Ctrl-C and SIGTERM end it if `handle_signals` is set.
 ///
 /// # Errors
-/// Those of the work; `Interrupted`; no runtime could be started.
+/// The error of `work`, `Interrupted` after a signal, or a failure to start the runtime.
 pub fn run_async<T>(
-    signals: bool,
+    handle_signals: bool,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     // One thread: the work is waiting for the network, and every command pays for the start-up.
@@ -200,33 +205,39 @@ pub fn run_async<T>(
         .enable_all()
         .build()
         .map_err(|error| {
-            Failure::new(Kind::Other, format!("cannot start the event loop: {error}"))
+            Failure::new(
+                FailureKind::Other,
+                format!("cannot start the event loop: {error}"),
+            )
         })?;
+
     let result = runtime.block_on(async {
         tokio::select! {
             biased;
             result = work => result,
-            signal = interrupted(), if signals => Err(Failure::new(Kind::Interrupted, format!("interrupted by {signal}; nothing was changed"))),
+            signal = wait_for_signal(), if handle_signals => Err(Failure::new(FailureKind::Interrupted, format!("interrupted by {signal}; nothing was changed"))),
         }
     });
-    // A credential plugin that hangs in a thread must not hold the exit.
+
+    // A credential plugin that hangs in a thread must not delay the exit.
     runtime.shutdown_background();
     result
 }
 
-/// Ctrl-C and SIGTERM, for work that handles them itself.
-pub struct Interrupts {
+/// Receives Ctrl-C and SIGTERM, for work that handles them itself.
+pub struct SignalListener {
     #[cfg(unix)]
     streams: Option<[tokio::signal::unix::Signal; 2]>,
     #[cfg(not(unix))]
-    listens: bool,
+    is_enabled: bool,
 }
 
-impl Interrupts {
-    /// From now on none is missed. `listens`: whether this program handles them. To be made inside of [`run_async`].
+impl SignalListener {
+    /// Starts to listen, so that no later signal is missed. Must be called inside [`run_async`].
+    /// `is_enabled`: whether this program handles signals.
     #[must_use]
     #[cfg(unix)]
-    pub fn new(listens: bool) -> Self {
+    pub fn new(is_enabled: bool) -> Self {
         use tokio::signal::unix::{SignalKind, signal};
         let streams = || {
             Some([
@@ -235,20 +246,20 @@ impl Interrupts {
             ])
         };
         Self {
-            streams: if listens { streams() } else { None },
+            streams: if is_enabled { streams() } else { None },
         }
     }
 
-    /// From now on none is missed. `listens`: whether this program handles them.
+    /// Starts to listen. `is_enabled`: whether this program handles signals.
     #[must_use]
     #[cfg(not(unix))]
-    pub fn new(listens: bool) -> Self {
-        Self { listens }
+    pub fn new(is_enabled: bool) -> Self {
+        Self { is_enabled }
     }
 
-    /// The next one, in words.
+    /// Waits for the next signal and returns its name.
     #[cfg(unix)]
-    pub async fn next(&mut self) -> &'static str {
+    pub async fn next_signal(&mut self) -> &'static str {
         let Some([interrupt, terminate]) = &mut self.streams else {
             return std::future::pending().await;
         };
@@ -259,53 +270,53 @@ impl Interrupts {
         }
     }
 
-    /// The next one, in words.
+    /// Waits for the next signal and returns its name.
     #[cfg(not(unix))]
-    pub async fn next(&mut self) -> &'static str {
-        if self.listens {
-            interrupted().await
+    pub async fn next_signal(&mut self) -> &'static str {
+        if self.is_enabled {
+            wait_for_signal().await
         } else {
             std::future::pending().await
         }
     }
 }
 
-/// Ends `work` at the first Ctrl-C or SIGTERM, if `signals` is set. For work that requires a clean-up: run it inside of [`run_async`]
-/// without signals, so that the clean-up still runs.
-///
-/// # Errors
-/// Those of the work; `Interrupted`.
+/// Ends `work` with `Interrupted` at the first Ctrl-C or SIGTERM, if `handle_signals` is set. For
+/// work that requires a clean-up: run it inside [`run_async`] without signals, so that the clean-up
+/// still runs.
 pub async fn until_interrupted<T>(
-    signals: bool,
+    handle_signals: bool,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     tokio::select! {
         biased;
         result = work => result,
-        signal = interrupted(), if signals => Err(Failure::new(Kind::Interrupted, format!("interrupted by {signal}"))),
+        signal = wait_for_signal(), if handle_signals => Err(Failure::new(FailureKind::Interrupted, format!("interrupted by {signal}"))),
     }
 }
 
-/// The result of `work`, unless it takes longer than `limit`; zero: no limit. `state`: what is true after that.
-///
-/// # Errors
-/// Those of the work; `TimedOut`.
-pub async fn limited<T>(
+/// Runs `work`, and fails with `TimedOut` if it takes longer than `limit` (zero means no limit).
+/// `state_after_timeout` tells the user in which state a timeout leaves things.
+pub async fn with_time_limit<T>(
     limit: Duration,
-    state: &str,
+    state_after_timeout: &str,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     if limit.is_zero() {
         return work.await;
     }
+
     tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
-        let text = format!("time limit of {}s exceeded; {state}", limit.as_secs());
-        Err(Failure::new(Kind::TimedOut, text).hint("set a longer --timeout"))
+        let text = format!(
+            "time limit of {}s exceeded; {state_after_timeout}",
+            limit.as_secs()
+        );
+        Err(Failure::new(FailureKind::TimedOut, text).hint("set a longer --timeout"))
     })
 }
 
 #[cfg(unix)]
-async fn interrupted() -> &'static str {
+async fn wait_for_signal() -> &'static str {
     use tokio::signal::unix::{SignalKind, signal};
     let Ok(mut terminate) = signal(SignalKind::terminate()) else {
         return std::future::pending().await;
@@ -318,7 +329,7 @@ async fn interrupted() -> &'static str {
 }
 
 #[cfg(not(unix))]
-async fn interrupted() -> &'static str {
+async fn wait_for_signal() -> &'static str {
     match tokio::signal::ctrl_c().await {
         Ok(()) => "Ctrl-C",
         Err(_) => std::future::pending().await,
@@ -326,8 +337,8 @@ async fn interrupted() -> &'static str {
 }
 
 /// `user@host` from the environment and the kernel; `?` for what is unknown.
-fn who() -> String {
-    let named = |names: [&str; 2]| {
+fn user_at_host() -> String {
+    let first_env_var = |names: [&str; 2]| {
         names
             .into_iter()
             .find_map(|name| std::env::var(name).ok())
@@ -336,24 +347,27 @@ fn who() -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname")
         .ok()
         .map(|name| name.trim().to_owned());
-    let host = host.or_else(|| named(["HOSTNAME", "COMPUTERNAME"]));
+    let host = host.or_else(|| first_env_var(["HOSTNAME", "COMPUTERNAME"]));
+
     format!(
         "{}@{}",
-        named(["USER", "USERNAME"]).as_deref().unwrap_or("?"),
+        first_env_var(["USER", "USERNAME"])
+            .as_deref()
+            .unwrap_or("?"),
         host.as_deref().unwrap_or("?")
     )
 }
 
-fn lossy(text: OsString) -> String {
+fn into_lossy_string(text: OsString) -> String {
     text.into_string()
         .unwrap_or_else(|text| text.to_string_lossy().into_owned())
 }
 
-/// What a captured process wrote.
+/// The stdout and stderr of a process that was created by [`Process::captured`].
 #[derive(Clone, Debug, Default)]
 pub struct Captured {
-    stdout: Buffer,
-    stderr: Buffer,
+    stdout: SharedBuffer,
+    stderr: SharedBuffer,
 }
 
 impl Captured {
@@ -369,15 +383,15 @@ impl Captured {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Buffer(Arc<Mutex<Vec<u8>>>);
+struct SharedBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Buffer {
+impl SharedBuffer {
     fn text(&self) -> String {
         String::from_utf8_lossy(&self.0.lock().unwrap_or_else(PoisonError::into_inner)).into_owned()
     }
 }
 
-impl Write for Buffer {
+impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0
             .lock()

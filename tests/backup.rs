@@ -5,24 +5,24 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::support::bucket::Store;
-use crate::support::program::{QUICK, Run, run, run_in, run_quickly};
-use crate::support::server::Server;
-use crate::support::world::dumps::Fate;
-use crate::support::world::tables::dump_of;
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::bucket::FakeObjectStore;
+use crate::support::program::{QUICK_PACE, RunOutput, run_plugin, run_quickly, run_with_env};
+use crate::support::server::FakeApiServer;
+use crate::support::world::dumps::DumpOutcome;
+use crate::support::world::tables::render_dump;
+use crate::support::world::{SharedWorld, SimCluster, World};
 
-fn replicating() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3).controlled(false)])
+fn replicating() -> SharedWorld {
+    World::with_clusters([SimCluster::replication("shop", "db", 3).with_controller(false)])
 }
 
 /// A command with the file as its last argument.
-async fn with(server: &Server, args: &[&str], file: &Path) -> Run {
+async fn with(server: &FakeApiServer, args: &[&str], file: &Path) -> RunOutput {
     let args = [args, &[file.to_str().unwrap()]].concat();
     if args[0] == "restore" {
         run_quickly(server, &args).await
     } else {
-        run(server, &args).await
+        run_plugin(server, &args).await
     }
 }
 
@@ -35,15 +35,17 @@ fn files(folder: &Path) -> Vec<String> {
     names
 }
 
-fn shown(run: &Run, server: &Server, folder: &Path) -> String {
-    run.text(server).replace(folder.to_str().unwrap(), "FOLDER")
+fn shown(run: &RunOutput, server: &FakeApiServer, folder: &Path) -> String {
+    run.snapshot_text(server)
+        .replace(folder.to_str().unwrap(), "FOLDER")
 }
 
 const CREATE: &[&str] = &["backup", "create", "db", "--to"];
 
 #[tokio::test]
 async fn a_backup_is_a_whole_file_and_its_description() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
+    let world = replicating();
+    let folder = tempfile::tempdir().unwrap();
     let server = world.serve().await;
     let file = folder.path().join("db.sql.zst");
     let run = with(&server, CREATE, &file).await;
@@ -51,42 +53,45 @@ async fn a_backup_is_a_whole_file_and_its_description() {
     assert_eq!(files(folder.path()), ["db.sql.zst", "db.sql.zst.json"]);
     assert_eq!(
         fs::read_to_string(&file).unwrap(),
-        dump_of("shop", "all rows")
+        render_dump("shop", "all rows")
     );
     let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&file).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600, "others could read it");
     let again = with(&server, CREATE, &file).await;
     assert!(
-        again.exit == 2 && again.stderr.contains("exists already"),
+        again.exit_code == 2 && again.stderr.contains("exists already"),
         "{}",
         again.stderr
     );
-    assert_eq!(with(&server, &["backup", "verify"], &file).await.exit, 0);
+    assert_eq!(
+        with(&server, &["backup", "verify"], &file).await.exit_code,
+        0
+    );
     let list = with(&server, &["backup", "list"], folder.path()).await;
     insta::assert_snapshot!("list", shown(&list, &server, folder.path()));
-    fs::write(&file, dump_of("shop", "all rowz")).unwrap();
+    fs::write(&file, render_dump("shop", "all rowz")).unwrap();
     let damaged = with(&server, &["backup", "verify"], &file).await;
     assert!(
-        damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
+        damaged.exit_code == 1 && damaged.stderr.contains("its checksum differs"),
         "{}",
         damaged.stderr
     );
     fs::write(&file, "all").unwrap();
     let list = with(&server, &["backup", "list"], folder.path()).await;
     assert!(
-        list.exit == 0 && list.stdout.contains("incomplete"),
+        list.exit_code == 0 && list.stdout.contains("incomplete"),
         "{}",
         list.stdout
     );
     let refused = with(&server, &["restore", "db", "-y", "--from"], &file).await;
     assert!(
-        refused.exit == 5 && refused.stderr.contains("nothing was changed"),
+        refused.exit_code == 5 && refused.stderr.contains("nothing was changed"),
         "{}",
         refused.stderr
     );
     let nowhere = with(&server, CREATE, &folder.path().join("none/db")).await;
     assert!(
-        nowhere.exit == 2 && nowhere.stderr.contains("there is no folder"),
+        nowhere.exit_code == 2 && nowhere.stderr.contains("there is no folder"),
         "{}",
         nowhere.stderr
     );
@@ -96,33 +101,39 @@ async fn a_backup_is_a_whole_file_and_its_description() {
 #[tokio::test]
 async fn a_part_of_a_dump_is_no_backup() {
     for (fate, why) in [
-        (Fate::Fails, "Lost connection to server"),
-        (Fate::LosesItsEnd, "the end of the file was lost"),
+        (DumpOutcome::Fails, "Lost connection to server"),
+        (DumpOutcome::Truncated, "the end of the file was lost"),
     ] {
-        let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
-        world.lock().cluster("db").databases.fate = fate;
+        let world = replicating();
+        let folder = tempfile::tempdir().unwrap();
+        world.lock().cluster("db").databases.next_dump_outcome = fate;
         let server = world.serve().await;
         let run = with(&server, CREATE, &folder.path().join("db")).await;
-        assert!(run.exit == 1 && run.stderr.contains(why), "{}", run.stderr);
+        assert!(
+            run.exit_code == 1 && run.stderr.contains(why),
+            "{}",
+            run.stderr
+        );
         assert_eq!(files(folder.path()), Vec::<String>::new());
     }
 }
 
 /// Quickly, because the commands wait for helper pods.
-async fn ended(server: &Server, args: &[&str]) -> Run {
+async fn ended(server: &FakeApiServer, args: &[&str]) -> RunOutput {
     run_quickly(server, args).await
 }
 
 #[tokio::test]
 async fn backups_on_a_volume_are_made_listed_and_restored() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
+    let world = replicating();
+    let folder = tempfile::tempdir().unwrap();
     let server = world.serve().await;
     let made = ended(
         &server,
         &["backup", "create", "db", "--to", "pvc/backups/monday"],
     )
     .await;
-    insta::assert_snapshot!("on_a_volume", made.text(&server));
+    insta::assert_snapshot!("on_a_volume", made.snapshot_text(&server));
     // Its record is beside those of operations, and is none.
     let operations = ended(&server, &["operation", "list", "-o", "json"]).await;
     assert!(
@@ -139,15 +150,15 @@ async fn backups_on_a_volume_are_made_listed_and_restored() {
         "list_of_a_volume",
         ended(&server, &["backup", "list", "pvc/backups"])
             .await
-            .text(&server)
+            .snapshot_text(&server)
     );
     assert_eq!(
         ended(&server, &["backup", "verify", "pvc/backups/monday"])
             .await
-            .exit,
+            .exit_code,
         0
     );
-    world.lock().cluster("db").databases.hold = "newer rows".to_owned();
+    world.lock().cluster("db").databases.content = "newer rows".to_owned();
     let before = folder.path().join("before");
     let restore = [
         "restore",
@@ -159,10 +170,14 @@ async fn backups_on_a_volume_are_made_listed_and_restored() {
         before.to_str().unwrap(),
     ];
     let restored = ended(&server, &restore).await;
-    assert_eq!(restored.exit, 0, "{}{}", restored.stdout, restored.stderr);
-    assert_eq!(world.lock().cluster("db").databases.hold, "all rows");
     assert_eq!(
-        world.lock().helpers.alive(),
+        restored.exit_code, 0,
+        "{}{}",
+        restored.stdout, restored.stderr
+    );
+    assert_eq!(world.lock().cluster("db").databases.content, "all rows");
+    assert_eq!(
+        world.lock().helpers.job_names(),
         Vec::<&str>::new(),
         "helper pods are left"
     );
@@ -173,10 +188,10 @@ async fn backups_on_a_volume_are_made_listed_and_restored() {
         status.stdout
     );
 
-    world.lock().backups.files.get_mut("monday").unwrap().0 = dump_of("shop", "all rowz");
+    world.lock().backups.files.get_mut("monday").unwrap().0 = render_dump("shop", "all rowz");
     let damaged = ended(&server, &["backup", "verify", "pvc/backups/monday"]).await;
     assert!(
-        damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
+        damaged.exit_code == 1 && damaged.stderr.contains("its checksum differs"),
         "{}",
         damaged.stderr
     );
@@ -194,7 +209,7 @@ async fn with_a_blocked_port_a_backup_reaches_the_volume_through_exec() {
     )
     .await;
 
-    assert_eq!(made.exit, 0, "{}", made.stderr);
+    assert_eq!(made.exit_code, 0, "{}", made.stderr);
     assert!(
         made.stderr.contains("because port 4444 is blocked"),
         "{}",
@@ -202,7 +217,7 @@ async fn with_a_blocked_port_a_backup_reaches_the_volume_through_exec() {
     );
     assert_eq!(
         world.lock().backups.files["a"].0,
-        dump_of("shop", "all rows")
+        render_dump("shop", "all rows")
     );
 }
 
@@ -212,7 +227,7 @@ async fn a_volume_that_cannot_take_a_backup_keeps_no_part_of_it() {
     let server = world.serve().await;
     let nowhere = ended(&server, &["backup", "create", "db", "--to", "pvc/other"]).await;
     assert!(
-        nowhere.exit == 1
+        nowhere.exit_code == 1
             && nowhere
                 .stderr
                 .contains("there is no PVC other in namespace shop"),
@@ -222,13 +237,13 @@ async fn a_volume_that_cannot_take_a_backup_keeps_no_part_of_it() {
     world.lock().backups.is_full = true;
     let full = ended(&server, &["backup", "create", "db", "--to", "pvc/backups"]).await;
     assert!(
-        full.exit == 1 && full.stderr.contains("No space left on device"),
+        full.exit_code == 1 && full.stderr.contains("No space left on device"),
         "{}",
         full.stderr
     );
     assert!(world.lock().backups.files.is_empty());
     assert_eq!(
-        world.lock().helpers.alive(),
+        world.lock().helpers.job_names(),
         Vec::<&str>::new(),
         "helper pods are left"
     );
@@ -236,16 +251,14 @@ async fn a_volume_that_cannot_take_a_backup_keeps_no_part_of_it() {
 
 #[tokio::test]
 async fn backups_in_a_bucket_are_made_listed_and_restored() {
-    let (world, folder, store) = (
-        replicating(),
-        tempfile::tempdir().unwrap(),
-        Store::start().await,
-    );
+    let world = replicating();
+    let folder = tempfile::tempdir().unwrap();
+    let store = FakeObjectStore::start().await;
     let server = world.serve().await;
-    let run = async |args: &[&str]| run_in(&server, args, QUICK, &store.env()).await;
+    let run = async |args: &[&str]| run_with_env(&server, args, QUICK_PACE, &store.env()).await;
     let no_key = ended(&server, &["backup", "list", "s3://shop"]).await;
     assert!(
-        no_key.exit == 2
+        no_key.exit_code == 2
             && no_key
                 .stderr
                 .contains("there are no credentials for s3://shop"),
@@ -253,53 +266,57 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
         no_key.stderr
     );
     let made = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
-    assert_eq!(made.exit, 0, "{}", made.stderr);
+    assert_eq!(made.exit_code, 0, "{}", made.stderr);
     assert_eq!(
-        store.objects.lock().unwrap().kept["a/monday"],
-        dump_of("shop", "all rows").as_bytes()
+        store.objects.lock().unwrap().stored["a/monday"],
+        render_dump("shop", "all rows").as_bytes()
     );
     let again = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
     assert!(
-        again.exit == 1 && again.stderr.contains("s3://shop/a/monday exists already"),
+        again.exit_code == 1 && again.stderr.contains("s3://shop/a/monday exists already"),
         "{}",
         again.stderr
     );
     insta::assert_snapshot!(
         "list_of_a_bucket",
-        run(&["backup", "list", "s3://shop/a/"]).await.text(&server)
+        run(&["backup", "list", "s3://shop/a/"])
+            .await
+            .snapshot_text(&server)
     );
     assert_eq!(
-        run(&["backup", "verify", "s3://shop/a/monday"]).await.exit,
+        run(&["backup", "verify", "s3://shop/a/monday"])
+            .await
+            .exit_code,
         0
     );
 
     // An incomplete upload is not a backup, and is removed from the store.
-    world.lock().cluster("db").databases.fate = Fate::LosesItsEnd;
+    world.lock().cluster("db").databases.next_dump_outcome = DumpOutcome::Truncated;
     let cut = run(&["backup", "create", "db", "--to", "s3://shop/a/cut"]).await;
     assert!(
-        cut.exit == 1 && cut.stderr.contains("the end of the file was lost"),
+        cut.exit_code == 1 && cut.stderr.contains("the end of the file was lost"),
         "{}",
         cut.stderr
     );
-    assert!(store.objects.lock().unwrap().parts.is_empty());
-    store.objects.lock().unwrap().refuses = Some("AccessDenied");
+    assert!(store.objects.lock().unwrap().pending_parts.is_empty());
+    store.objects.lock().unwrap().write_error_code = Some("AccessDenied");
     let denied = run(&["backup", "create", "db", "--to", "s3://shop/a/denied"]).await;
     assert!(
-        denied.exit == 1 && denied.stderr.contains("AccessDenied"),
+        denied.exit_code == 1 && denied.stderr.contains("AccessDenied"),
         "{}",
         denied.stderr
     );
     assert_eq!(
-        store.objects.lock().unwrap().kept.len(),
+        store.objects.lock().unwrap().stored.len(),
         2,
         "a backup and its description"
     );
 
-    world.lock().cluster("db").databases.hold = "newer rows".to_owned();
+    world.lock().cluster("db").databases.content = "newer rows".to_owned();
     let before = folder.path().join("before").to_str().unwrap().to_owned();
-    store.objects.lock().unwrap().kept.insert(
+    store.objects.lock().unwrap().stored.insert(
         "a/monday".to_owned(),
-        dump_of("shop", "all rowz").into_bytes(),
+        render_dump("shop", "all rowz").into_bytes(),
     );
     let restore = [
         "restore",
@@ -312,25 +329,27 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
     ];
     let damaged = run(&restore).await;
     assert!(
-        damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
+        damaged.exit_code == 1 && damaged.stderr.contains("its checksum differs"),
         "{}",
         damaged.stderr
     );
-    store.objects.lock().unwrap().kept.insert(
+    store.objects.lock().unwrap().stored.insert(
         "a/monday".to_owned(),
-        dump_of("shop", "all rows").into_bytes(),
+        render_dump("shop", "all rows").into_bytes(),
     );
     let restored = run(&restore).await;
-    assert_eq!(restored.exit, 0, "{}", restored.stderr);
-    assert_eq!(world.lock().cluster("db").databases.hold, "all rows");
+    assert_eq!(restored.exit_code, 0, "{}", restored.stderr);
+    assert_eq!(world.lock().cluster("db").databases.content, "all rows");
 }
 
 #[tokio::test]
 async fn a_physical_backup_is_continued_to_a_time() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
+    let world = replicating();
+    let folder = tempfile::tempdir().unwrap();
     let server = world.serve().await;
     let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (physical, dump) = (file("physical"), file("dump"));
+    let physical = file("physical");
+    let dump = file("dump");
     let made = ended(
         &server,
         &[
@@ -338,7 +357,7 @@ async fn a_physical_backup_is_continued_to_a_time() {
         ],
     )
     .await;
-    assert_eq!(made.exit, 0, "{}", made.stderr);
+    assert_eq!(made.exit_code, 0, "{}", made.stderr);
     let verified = ended(
         &server,
         &["backup", "verify", &physical, "--level", "start"],
@@ -359,7 +378,7 @@ async fn a_physical_backup_is_continued_to_a_time() {
     )
     .await;
     assert!(
-        late.exit == 2 && late.stderr.contains("is in the future"),
+        late.exit_code == 2 && late.stderr.contains("is in the future"),
         "{}",
         late.stderr
     );
@@ -377,7 +396,7 @@ async fn a_physical_backup_is_continued_to_a_time() {
     )
     .await;
     assert!(
-        early.exit == 5 && early.stderr.contains("choose an older backup"),
+        early.exit_code == 5 && early.stderr.contains("choose an older backup"),
         "{}",
         early.stderr
     );
@@ -399,9 +418,9 @@ async fn a_physical_backup_is_continued_to_a_time() {
     )
     .await;
     assert!(
-        dry.exit == 0 && dry.stdout.contains("replaces shop as a whole"),
+        dry.exit_code == 0 && dry.stdout.contains("replaces shop as a whole"),
         "{}",
-        dry.text(&server)
+        dry.snapshot_text(&server)
     );
 }
 
@@ -413,14 +432,17 @@ async fn only_a_snapshot_that_was_taken_under_the_lock_is_a_backup() {
     world.lock().backups.snapshot_error = Some("no default snapshot class");
     let failed = ended(&server, &create).await;
     assert!(
-        failed.exit == 1 && failed.stderr.contains("no default snapshot class"),
+        failed.exit_code == 1 && failed.stderr.contains("no default snapshot class"),
         "{}",
         failed.stderr
     );
     assert!(world.lock().backups.snapshots.is_empty());
     world.lock().backups.snapshot_error = None;
-    insta::assert_snapshot!("snapshot", ended(&server, &create).await.text(&server));
-    assert_eq!(ended(&server, &create).await.exit, 1, "it exists");
+    insta::assert_snapshot!(
+        "snapshot",
+        ended(&server, &create).await.snapshot_text(&server)
+    );
+    assert_eq!(ended(&server, &create).await.exit_code, 1, "it exists");
     let verify = [
         "backup",
         "verify",
@@ -430,8 +452,8 @@ async fn only_a_snapshot_that_was_taken_under_the_lock_is_a_backup() {
     ];
     assert_eq!(
         (
-            ended(&server, &verify[..3]).await.exit,
-            ended(&server, &verify).await.exit
+            ended(&server, &verify[..3]).await.exit_code,
+            ended(&server, &verify).await.exit_code
         ),
         (4, 0)
     );
@@ -444,7 +466,7 @@ async fn only_a_snapshot_that_was_taken_under_the_lock_is_a_backup() {
             .stdout
             .contains("incomplete")
     );
-    assert_eq!(ended(&server, &verify).await.exit, 1);
+    assert_eq!(ended(&server, &verify).await.exit_code, 1);
 }
 
 #[tokio::test]
@@ -460,17 +482,18 @@ async fn flags_that_contradict_each_other_are_refused() {
             .into_iter()
             .chain(flags.split(' '))
             .collect();
-        assert_eq!(ended(&server, &args).await.exit, 2, "{flags}");
+        assert_eq!(ended(&server, &args).await.exit_code, 2, "{flags}");
     }
 }
 
 #[tokio::test]
 async fn a_missing_backup_and_a_failed_schedule_are_unhealthy() {
     let world = replicating();
-    let (server, show) = (world.serve().await, ["backup", "show", "db"]);
-    assert_eq!(ended(&server, &show).await.exit, 3);
+    let server = world.serve().await;
+    let show = ["backup", "show", "db"];
+    assert_eq!(ended(&server, &show).await.exit_code, 3);
     ended(&server, &["backup", "create", "db", "--method", "snapshot"]).await;
-    assert_eq!(ended(&server, &show).await.exit, 0);
+    assert_eq!(ended(&server, &show).await.exit_code, 0);
     let cron_job = |name: &str, command: &str| {
         let pod = json!({"containers": [{"command": ["sh", "-c", command]}], "volumes": [{"persistentVolumeClaim": {"claimName": "backups"}}]});
         json!({
@@ -482,9 +505,9 @@ async fn a_missing_backup_and_a_failed_schedule_are_unhealthy() {
         cron_job("nightly", "mariadb-dump -hdb-1.db -A"),
         cron_job("other", "mariadb-dump -h crm -A"),
     ];
-    insta::assert_snapshot!("show", ended(&server, &show).await.text(&server));
-    world.lock().denied.insert("list cronjobs");
-    assert_eq!(ended(&server, &show).await.exit, 4);
+    insta::assert_snapshot!("show", ended(&server, &show).await.snapshot_text(&server));
+    world.lock().denied_permissions.insert("list cronjobs");
+    assert_eq!(ended(&server, &show).await.exit_code, 4);
 }
 
 /// Like crun, this starts the script as a member of another process's group.
@@ -494,10 +517,8 @@ fn a_backup_ends_when_its_client_dies() {
     use std::io::{BufRead as _, BufReader, Read as _};
     use std::process::{Command, Stdio};
 
-    let (common, send) = (
-        include_str!("../src/carry_out/common.sh"),
-        include_str!("../src/carry_out/backup/send.sh"),
-    );
+    let common = include_str!("../src/carry_out/common.sh");
+    let send = include_str!("../src/carry_out/backup/send.sh");
     let backup = "backup() { sh -c 'echo started >&2; sleep 30; echo survived >&2'; }";
     let script = format!("{common}\n{send}\n{backup}\npacker=gzip to=''\nsend backup");
     let mut shell = Command::new("sh");
@@ -507,7 +528,8 @@ fn a_backup_ends_when_its_client_dies() {
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
     let mut shell = shell.spawn().unwrap();
-    let (mut stderr, mut said) = (BufReader::new(shell.stderr.take().unwrap()), String::new());
+    let mut stderr = BufReader::new(shell.stderr.take().unwrap());
+    let mut said = String::new();
     stderr.read_line(&mut said).unwrap();
     drop(shell.stdin.take());
     stderr.read_to_string(&mut said).unwrap();
@@ -526,11 +548,12 @@ const RELEASED: &str = concat!(
 /// The trials `released::` restore them on real servers.
 #[tokio::test]
 async fn the_backups_of_an_earlier_release_are_listed_and_verified() {
-    let (world, store) = (replicating(), Store::start().await);
+    let world = replicating();
+    let store = FakeObjectStore::start().await;
     let released = Path::new(RELEASED);
     for name in files(&released.join("s3")) {
         let object = fs::read(released.join("s3").join(&name)).unwrap();
-        store.objects.lock().unwrap().kept.insert(name, object);
+        store.objects.lock().unwrap().stored.insert(name, object);
     }
     let snapshot =
         serde_json::from_slice(&fs::read(released.join("snapshot.json")).unwrap()).unwrap();
@@ -541,8 +564,8 @@ async fn the_backups_of_an_earlier_release_are_listed_and_verified() {
         .insert("monday".to_owned(), snapshot);
     let server = world.serve().await;
     let run = async |args: &[&str]| {
-        let run = run_in(&server, args, QUICK, &store.env()).await;
-        assert_eq!(run.exit, 0, "{args:?}: {}", run.stderr);
+        let run = run_with_env(&server, args, QUICK_PACE, &store.env()).await;
+        assert_eq!(run.exit_code, 0, "{args:?}: {}", run.stderr);
         run.stdout
     };
 
@@ -580,12 +603,13 @@ async fn the_backups_of_an_earlier_release_are_listed_and_verified() {
 
 #[tokio::test]
 async fn a_description_replaces_no_other_file() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
+    let world = replicating();
+    let folder = tempfile::tempdir().unwrap();
     let other = folder.path().join("package.json");
     fs::write(&other, "{}").unwrap();
 
     let run = with(&world.serve().await, CREATE, &folder.path().join("package")).await;
 
-    assert_eq!(run.exit, 2, "{}", run.stderr);
+    assert_eq!(run.exit_code, 2, "{}", run.stderr);
     assert_eq!(fs::read_to_string(other).unwrap(), "{}");
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::permissions::replicating;
-use crate::support::program::run;
+use crate::support::program::run_plugin;
 
 #[tokio::test]
 async fn old_backups_are_deleted_with_their_logs_unless_the_newer_ones_are_damaged() {
@@ -13,12 +13,12 @@ async fn old_backups_are_deleted_with_their_logs_unless_the_newer_ones_are_damag
     // Of backups with the same time, the last name counts as the newest.
     for name in ["1", "2", "3"] {
         let file = path(name);
-        let made = run(
+        let made = run_plugin(
             &server,
             &["backup", "create", "db", "--to", file.to_str().unwrap()],
         )
         .await;
-        assert_eq!(made.exit, 0, "{}", made.text(&server));
+        assert_eq!(made.exit_code, 0, "{}", made.snapshot_text(&server));
     }
     fs::create_dir(path("1.binlogs")).unwrap();
     fs::write(path("1.binlogs/until"), "").unwrap();
@@ -29,8 +29,8 @@ async fn old_backups_are_deleted_with_their_logs_unless_the_newer_ones_are_damag
 
     let prune = async |flag: &str, exit: u8| {
         let folder = folder.path().to_str().unwrap();
-        let pruned = run(&server, &["backup", "prune", folder, "--keep", "1", flag]).await;
-        assert_eq!(pruned.exit, exit, "{}", pruned.text(&server));
+        let pruned = run_plugin(&server, &["backup", "prune", folder, "--keep", "1", flag]).await;
+        assert_eq!(pruned.exit_code, exit, "{}", pruned.snapshot_text(&server));
         let names = fs::read_dir(folder)
             .unwrap()
             .map(|entry| entry.unwrap().file_name());

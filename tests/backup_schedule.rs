@@ -2,22 +2,22 @@
 
 use serde_json::Value;
 
-use crate::support::program::{Run, run_quickly};
-use crate::support::server::Server;
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::program::{RunOutput, run_quickly};
+use crate::support::server::FakeApiServer;
+use crate::support::world::{SharedWorld, SimCluster, World};
 
 const NIGHTLY: &str = "backup schedule db --cron @daily --to pvc/nightly --size 1Gi --keep 7";
 
 /// Servers that get their password from a Secret.
-pub fn replicating() -> Shared {
-    let mut cluster = Cluster::replication("shop", "db", 3);
+pub fn replicating() -> SharedWorld {
+    let mut cluster = SimCluster::replication("shop", "db", 3);
     cluster.has_password_secret = true;
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
-async fn run(server: &Server, line: &str, exit: u8) -> Run {
+async fn run(server: &FakeApiServer, line: &str, exit: u8) -> RunOutput {
     let run = run_quickly(server, &line.split(' ').collect::<Vec<_>>()).await;
-    assert_eq!(run.exit, exit, "{line}: {}", run.text(server));
+    assert_eq!(run.exit_code, exit, "{line}: {}", run.snapshot_text(server));
     run
 }
 
@@ -25,7 +25,7 @@ async fn run(server: &Server, line: &str, exit: u8) -> Run {
 async fn a_schedule_is_created_changed_shown_and_removed() {
     let world = replicating();
     let server = world.serve().await;
-    let cron_jobs = || world.lock().schedules.all("cronjobs");
+    let cron_jobs = || world.lock().schedules.objects_of("cronjobs");
 
     run(&server, NIGHTLY, 5).await;
     run(&server, &format!("{NIGHTLY} --dry-run=server"), 0).await;
@@ -51,7 +51,7 @@ async fn a_schedule_is_created_changed_shown_and_removed() {
     assert_eq!(changed["spec"]["schedule"], "0 0 * * 0");
     assert!(!changed["spec"].to_string().contains("KEEP_COUNT"));
     assert_eq!(
-        world.lock().schedules.all("jobs").len(),
+        world.lock().schedules.objects_of("jobs").len(),
         1,
         "only a new schedule runs at once"
     );

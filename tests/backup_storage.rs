@@ -2,43 +2,44 @@
 
 use std::fs;
 
-use crate::support::bucket::Store;
-use crate::support::program::{QUICK, Run, run_in};
-use crate::support::server::Server;
-use crate::support::world::dumps::Fate;
-use crate::support::world::tables::dump_of;
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::bucket::FakeObjectStore;
+use crate::support::program::{QUICK_PACE, RunOutput, run_with_env};
+use crate::support::server::FakeApiServer;
+use crate::support::world::dumps::DumpOutcome;
+use crate::support::world::tables::render_dump;
+use crate::support::world::{SharedWorld, SimCluster, World};
 
 const WHOLE_DUMP: &str = "-- MariaDB dump 10.19\nDO 1;\n-- Dump completed on 2026-01-02\n";
 
 struct Setup {
-    world: Shared,
-    server: Server,
-    store: Store,
+    world: SharedWorld,
+    server: FakeApiServer,
+    store: FakeObjectStore,
     folder: tempfile::TempDir,
 }
 
 impl Setup {
     async fn new() -> Self {
-        let world = World::with([Cluster::replication("shop", "db", 3).controlled(false)]);
+        let world =
+            World::with_clusters([SimCluster::replication("shop", "db", 3).with_controller(false)]);
         Self {
             server: world.serve().await,
             world,
-            store: Store::start().await,
+            store: FakeObjectStore::start().await,
             folder: tempfile::tempdir().unwrap(),
         }
     }
 
-    async fn run_with(&self, command: &str, variables: &[(&str, &str)]) -> Run {
+    async fn run_with(&self, command: &str, variables: &[(&str, &str)]) -> RunOutput {
         let args: Vec<&str> = command.split(' ').collect();
         let variables = [&self.store.env()[..1], variables].concat();
-        run_in(&self.server, &args, QUICK, &variables).await
+        run_with_env(&self.server, &args, QUICK_PACE, &variables).await
     }
 
     /// Returns stdout and stderr.
     async fn expect(&self, exit: u8, command: &str) -> String {
         let run = self.run_with(command, &self.store.env()).await;
-        assert_eq!(run.exit, exit, "{command}: {}", run.stderr);
+        assert_eq!(run.exit_code, exit, "{command}: {}", run.stderr);
         run.stdout + &run.stderr
     }
 
@@ -50,7 +51,7 @@ impl Setup {
 
     fn put(&self, key: &str, bytes: impl Into<Vec<u8>>) {
         let mut objects = self.store.objects.lock().unwrap();
-        objects.kept.insert(key.to_owned(), bytes.into());
+        objects.stored.insert(key.to_owned(), bytes.into());
     }
 }
 
@@ -71,7 +72,7 @@ async fn the_metadata_service_is_asked_only_on_request() {
             .await;
         let sentence = format!("there are no credentials for {place}");
         assert!(
-            run.exit == 2 && run.stderr.contains(&sentence),
+            run.exit_code == 2 && run.stderr.contains(&sentence),
             "{}",
             run.stderr
         );
@@ -80,7 +81,7 @@ async fn the_metadata_service_is_asked_only_on_request() {
 
     variables.push(("KUBECTL_MARIADB_CLOUD_METADATA", "true"));
     let run = setup.run_with("backup list s3://shop", &variables).await;
-    assert_eq!(run.exit, 0, "{}", run.stderr);
+    assert_eq!(run.exit_code, 0, "{}", run.stderr);
 }
 
 #[tokio::test]
@@ -122,7 +123,7 @@ async fn credentials_come_from_profiles_programs_and_web_identities() {
         ];
         let run = setup.run_with("backup list s3://shop", &variables).await;
         assert!(
-            run.exit == exit && run.stderr.contains(words),
+            run.exit_code == exit && run.stderr.contains(words),
             "{profile}: {}",
             run.stderr
         );
@@ -138,24 +139,27 @@ async fn a_large_backup_is_sent_in_parts_and_read_over_breaking_connections() {
         .lock()
         .cluster("db")
         .databases
-        .hold
+        .content
         .clone_from(&rows);
 
-    setup.store.objects.lock().unwrap().busy_for = 1;
+    setup.store.objects.lock().unwrap().busy_request_count = 1;
     setup
         .expect(0, "backup create db --to s3://shop/large")
         .await;
-    assert!(setup.store.objects.lock().unwrap().kept["large"] == dump_of("shop", &rows).as_bytes());
+    assert!(
+        setup.store.objects.lock().unwrap().stored["large"]
+            == render_dump("shop", &rows).as_bytes()
+    );
 
-    setup.store.objects.lock().unwrap().breaks_after = Some(6 << 20);
+    setup.store.objects.lock().unwrap().break_download_after = Some(6 << 20);
     setup.expect(0, "backup verify s3://shop/large").await;
 
-    setup.world.lock().cluster("db").databases.fate = Fate::Fails;
+    setup.world.lock().cluster("db").databases.next_dump_outcome = DumpOutcome::Fails;
     setup
         .expect(1, "backup create db --to s3://shop/failed")
         .await;
     let objects = setup.store.objects.lock().unwrap();
-    assert!(objects.parts.is_empty() && objects.kept.len() == 2);
+    assert!(objects.pending_parts.is_empty() && objects.stored.len() == 2);
 }
 
 #[tokio::test]
@@ -187,8 +191,8 @@ async fn stdout_gets_only_the_backup() {
     let setup = Setup::new().await;
     let run = setup.run_with("backup create db --to - -o json", &[]).await;
     assert_eq!(
-        (run.exit, run.stdout.as_str()),
-        (0, dump_of("shop", "all rows").as_str()),
+        (run.exit_code, run.stdout.as_str()),
+        (0, render_dump("shop", "all rows").as_str()),
         "{}",
         run.stderr
     );

@@ -1,18 +1,19 @@
-//! Completion, the whole program in this process: as kubectl asks it, and as the shells' scripts do.
+//! Completion, the whole program in this process: as kubectl asks it, and as the shells' scripts
+//! do.
 
 mod shells;
 
 use kubectl_mariadb::process::Process;
 
-use crate::support::log::ROUND;
-use crate::support::server::{Answer, Server};
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::log::ROUND_DELAY;
+use crate::support::server::{FakeApiServer, FakeResponse};
+use crate::support::world::{SharedWorld, SimCluster, World};
 
 /// The machine may be busy: these tests check what is offered, not how fast.
 const TIMEOUT: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
 
 /// The completions for this line, with the cursor at its end.
-async fn offered(server: &Server, line: &str) -> String {
+async fn offered(server: &FakeApiServer, line: &str) -> String {
     let words = std::iter::once("__complete").chain(line.split(' '));
     let (mut process, captured) = Process::captured(words, jiff::Timestamp::UNIX_EPOCH);
     process.env.insert(
@@ -27,13 +28,13 @@ async fn offered(server: &Server, line: &str) -> String {
     captured.stdout()
 }
 
-async fn fleet() -> (Shared, Server) {
+async fn fleet() -> (SharedWorld, FakeApiServer) {
     let clusters = [
-        Cluster::galera("shop", "db", 2),
-        Cluster::replication("shop", "orders", 1),
-        Cluster::galera("depot", "stock", 1),
+        SimCluster::galera("shop", "db", 2),
+        SimCluster::replication("shop", "orders", 1),
+        SimCluster::galera("depot", "stock", 1),
     ];
-    let world = World::with(clusters);
+    let world = World::with_clusters(clusters);
     let server = world.serve().await;
     (world, server)
 }
@@ -72,7 +73,7 @@ async fn names_come_from_the_api_server() {
 #[tokio::test]
 async fn what_fails_offers_nothing_and_says_nothing() {
     let (world, server) = fleet().await;
-    world.lock().denied.insert("list statefulsets");
+    world.lock().denied_permissions.insert("list statefulsets");
     assert_eq!(offered(&server, "status ").await, ":4\n");
     assert_eq!(offered(&server, "status --context no-such ").await, ":4\n");
     assert_eq!(
@@ -92,7 +93,7 @@ async fn what_fails_offers_nothing_and_says_nothing() {
 
 #[tokio::test]
 async fn an_api_server_that_does_not_respond_costs_the_time_limit_only() {
-    let server = Server::start(|_| Answer::Hang).await;
+    let server = FakeApiServer::start(|_| FakeResponse::Hang).await;
     let (mut process, captured) =
         Process::captured(["__complete", "status", ""], jiff::Timestamp::UNIX_EPOCH);
     process.env.insert(
@@ -114,8 +115,8 @@ async fn a_cluster_costs_two_requests_whatever_there_is() {
     let server = fleet()
         .await
         .0
-        .serve_as(Server::builder().delay(ROUND))
+        .serve_with(FakeApiServer::builder().delay(ROUND_DELAY))
         .await;
     offered(&server, "status ").await;
-    insta::assert_snapshot!("requests", server.log().text());
+    insta::assert_snapshot!("requests", server.log().render());
 }

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use kubectl_mariadb::api::Api;
-use kubectl_mariadb::api::connect::connect;
-use kubectl_mariadb::api::flags::ConnectionFlags;
-use kubectl_mariadb::api::objects::list_nodes;
-use kubectl_mariadb::failure::{Failure, Kind};
-use kubectl_mariadb::model::fact::{Fact, Why};
+use kubectl_mariadb::failure::{Failure, FailureKind};
+use kubectl_mariadb::internal::api::{
+    Api, ApiReachability, ChangeFailure, ConnectionFlags, ExecOutcome, PodRef, ResourceKind,
+    Watcher, connect, create_object, exec_command, list_nodes,
+};
+use kubectl_mariadb::internal::model::{Fact, Why};
 use serde_json::{Value, json};
 
-use crate::support::proxy::Proxy;
-use crate::support::server::TOKEN;
-use crate::support::tls::Certificates;
-use crate::support::{Answer, Request, Server};
+use crate::support::proxy::FakeProxy;
+use crate::support::server::BEARER_TOKEN;
+use crate::support::tls::TestCertificates;
+use crate::support::{FakeApiServer, FakeResponse, Request};
 
-fn no_items(_: &Request) -> Answer {
-    Answer::Json(json!({ "items": [] }))
+fn no_items(_: &Request) -> FakeResponse {
+    FakeResponse::Json(json!({ "items": [] }))
 }
 
 fn flags(kubeconfig: PathBuf) -> ConnectionFlags {
@@ -59,7 +59,7 @@ fn failed(result: Result<(), Why>) -> String {
 
 #[tokio::test]
 async fn files_of_a_list_that_do_not_exist_are_skipped() {
-    let server = Server::start(no_items).await;
+    let server = FakeApiServer::start(no_items).await;
     let list = std::env::join_paths([
         Path::new("/does/not/exist"),
         &server.kubeconfig(),
@@ -76,7 +76,7 @@ async fn files_of_a_list_that_do_not_exist_are_skipped() {
 
 #[tokio::test]
 async fn the_file_of_the_home_directory_is_the_default() {
-    let server = Server::start(no_items).await;
+    let server = FakeApiServer::start(no_items).await;
     let home = tempfile::tempdir().unwrap();
     std::fs::create_dir(home.path().join(".kube")).unwrap();
     std::fs::copy(server.kubeconfig(), home.path().join(".kube/config")).unwrap();
@@ -92,8 +92,8 @@ async fn the_file_of_the_home_directory_is_the_default() {
 
 #[tokio::test]
 async fn an_address_and_a_token_need_no_kubeconfig() {
-    let server = Server::start(|request| {
-        assert_eq!(request.header("authorization"), ["Bearer abc"]);
+    let server = FakeApiServer::start(|request| {
+        assert_eq!(request.header_values("authorization"), ["Bearer abc"]);
         no_items(request)
     })
     .await;
@@ -109,14 +109,17 @@ async fn an_address_and_a_token_need_no_kubeconfig() {
 
 #[tokio::test]
 async fn the_identity_to_act_as_is_sent() {
-    let server = Server::start(|request| {
-        assert_eq!(request.header("authorization"), [format!("Bearer {TOKEN}")]);
-        assert_eq!(request.header("impersonate-user"), ["eve"]);
-        assert_eq!(request.header("impersonate-group"), ["ops"]);
+    let server = FakeApiServer::start(|request| {
+        assert_eq!(
+            request.header_values("authorization"),
+            [format!("Bearer {BEARER_TOKEN}")]
+        );
+        assert_eq!(request.header_values("impersonate-user"), ["eve"]);
+        assert_eq!(request.header_values("impersonate-group"), ["ops"]);
         no_items(request)
     })
     .await;
-    let api = server.api_with(|flags| {
+    let api = server.connect_with(|flags| {
         flags.as_user = Some("eve".into());
         flags.as_groups = vec!["ops".into()];
     });
@@ -125,31 +128,31 @@ async fn the_identity_to_act_as_is_sent() {
 
 #[tokio::test]
 async fn certificates_are_checked_against_the_given_authority_and_name() {
-    let server = Server::builder()
-        .tls(Certificates::for_name("kube.test"))
+    let server = FakeApiServer::builder()
+        .tls(TestCertificates::for_name("kube.test"))
         .start(no_items)
         .await;
-    let message = failed(try_out(&server.api().await).await);
+    let message = failed(try_out(&server.connect().await).await);
     assert!(
         message.contains(" is not trusted: invalid peer certificate: "),
         "{message}"
     );
     let named = server
-        .api_with(|flags| flags.tls_server_name = Some("kube.test".into()))
+        .connect_with(|flags| flags.tls_server_name = Some("kube.test".into()))
         .await;
     assert_eq!(try_out(&named).await, Ok(()));
     let unchecked = server
-        .api_with(|flags| flags.insecure_skip_tls_verify = Some(true))
+        .connect_with(|flags| flags.insecure_skip_tls_verify = Some(true))
         .await;
     assert_eq!(try_out(&unchecked).await, Ok(()));
 
     let other_authority = server.dir().join("other.pem");
     std::fs::write(
         &other_authority,
-        Certificates::for_name("kube.test").authority_pem,
+        TestCertificates::for_name("kube.test").authority_pem,
     )
     .unwrap();
-    let wrong = server.api_with(|flags| {
+    let wrong = server.connect_with(|flags| {
         flags.tls_server_name = Some("kube.test".into());
         flags.certificate_authority = Some(other_authority);
     });
@@ -162,11 +165,9 @@ async fn certificates_are_checked_against_the_given_authority_and_name() {
 
 #[tokio::test]
 async fn a_proxy_is_used_unless_no_proxy_names_the_server() {
-    let server = Server::start(no_items).await;
-    let (http, socks) = (
-        Proxy::http(server.address).await,
-        Proxy::socks(server.address).await,
-    );
+    let server = FakeApiServer::start(no_items).await;
+    let http = FakeProxy::start_http(server.address).await;
+    let socks = FakeProxy::start_socks(server.address).await;
     let named = ConnectionFlags {
         server: Some("http://api.cluster.test:6443".into()),
         ..flags(server.kubeconfig())
@@ -180,14 +181,14 @@ async fn a_proxy_is_used_unless_no_proxy_names_the_server() {
         try_out(&connect(&named, &through_http, None).await.unwrap()).await,
         Ok(())
     );
-    assert_eq!(http.asked(), ["api.cluster.test:6443"]);
+    assert_eq!(http.requested_targets(), ["api.cluster.test:6443"]);
 
     let through_socks = env([("HTTP_PROXY", format!("socks5://{}", socks.address))]);
     assert_eq!(
         try_out(&connect(&named, &through_socks, None).await.unwrap()).await,
         Ok(())
     );
-    assert_eq!(socks.asked(), ["api.cluster.test:6443"]);
+    assert_eq!(socks.requested_targets(), ["api.cluster.test:6443"]);
 
     // The client connects directly to a name in NO_PROXY, and this name does not exist.
     let direct = env([
@@ -199,18 +200,17 @@ async fn a_proxy_is_used_unless_no_proxy_names_the_server() {
         message.starts_with("no connection to the API server http://api.cluster.test:6443"),
         "{message}"
     );
-    assert_eq!(http.asked().len(), 1);
+    assert_eq!(http.requested_targets().len(), 1);
 }
 
 #[tokio::test]
 async fn a_proxy_of_the_kubeconfig_is_used_by_tls_and_exec_too() {
-    use kubectl_mariadb::api::{PodRef, exec};
-    let certificates = Certificates::for_name("api.cluster.test");
-    let server = Server::builder()
+    let certificates = TestCertificates::for_name("api.cluster.test");
+    let server = FakeApiServer::builder()
         .tls(certificates)
-        .start(|_| Answer::exec(|exec| exec.exit(0)))
+        .start(|_| FakeResponse::exec(|exec| exec.exit(0)))
         .await;
-    let proxy = Proxy::http(server.address).await;
+    let proxy = FakeProxy::start_http(server.address).await;
     let path = server.kubeconfig();
     let mut kubeconfig: Value =
         serde_json::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
@@ -225,16 +225,16 @@ async fn a_proxy_of_the_kubeconfig_is_used_by_tls_and_exec_too() {
         name: "db-0".into(),
         container: "mariadb".into(),
     };
-    let end = exec::exec(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await;
+    let end = exec_command(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await;
     assert_eq!(
         end,
-        exec::ExecEnd::Exited {
+        ExecOutcome::Exited {
             code: 0,
             stdout: vec![],
             stderr: vec![]
         }
     );
-    assert_eq!(proxy.asked(), ["api.cluster.test:443"]);
+    assert_eq!(proxy.requested_targets(), ["api.cluster.test:443"]);
 }
 
 /// A credential plugin that counts its runs in `runs` and returns `status`.
@@ -265,8 +265,8 @@ fn path_env() -> BTreeMap<String, String> {
 
 #[tokio::test]
 async fn a_credential_plugin_runs_once_for_many_requests() {
-    let server = Server::start(|request| {
-        assert_eq!(request.header("authorization"), ["Bearer fresh"]);
+    let server = FakeApiServer::start(|request| {
+        assert_eq!(request.header_values("authorization"), ["Bearer fresh"]);
         no_items(request)
     })
     .await;
@@ -295,7 +295,7 @@ async fn a_credential_plugin_runs_once_for_many_requests() {
 
 #[tokio::test]
 async fn a_token_about_to_expire_is_renewed() {
-    let server = Server::start(no_items).await;
+    let server = FakeApiServer::start(no_items).await;
     let user = plugin(
         server.dir(),
         &json!({ "token": "short", "expirationTimestamp": "2020-01-01T00:00:00Z" }),
@@ -330,19 +330,20 @@ fn changing(dir: &Path, certificate: Option<(&str, &str)>) -> Value {
     }})
 }
 
-/// A token may expire without an expiry date. A request that is refused for it has changed nothing, so a write is sent again too.
+/// A token may expire without an expiry date. A request that is refused for it has changed nothing,
+/// so a write is sent again too.
 #[tokio::test]
 async fn a_credential_that_is_not_accepted_any_more_is_replaced() {
-    use kubectl_mariadb::api::writes::{Resource, create};
-    use kubectl_mariadb::api::{PodRef, exec};
     let accepted = std::sync::Arc::new(std::sync::Mutex::new(1));
     let valid = accepted.clone();
-    let server = Server::start(move |request| {
-        if request.header("authorization") != [format!("Bearer token-{}", valid.lock().unwrap())] {
-            return Answer::error(401, "Unauthorized");
+    let server = FakeApiServer::start(move |request| {
+        if request.header_values("authorization")
+            != [format!("Bearer token-{}", valid.lock().unwrap())]
+        {
+            return FakeResponse::error(401, "Unauthorized");
         }
         if request.path.ends_with("/exec") {
-            Answer::exec(|exec| exec.exit(0))
+            FakeResponse::exec(|exec| exec.exit(0))
         } else {
             no_items(request)
         }
@@ -366,7 +367,7 @@ async fn a_credential_that_is_not_accepted_any_more_is_replaced() {
     );
     end();
     assert!(
-        create(&api, Resource::Pods, "shop", &json!({}), false)
+        create_object(&api, ResourceKind::Pods, "shop", &json!({}), false)
             .await
             .is_ok()
     );
@@ -376,10 +377,10 @@ async fn a_credential_that_is_not_accepted_any_more_is_replaced() {
         name: "db-0".into(),
         container: "mariadb".into(),
     };
-    let ended = exec::exec(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await;
+    let ended = exec_command(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await;
     assert_eq!(
         ended,
-        exec::ExecEnd::Exited {
+        ExecOutcome::Exited {
             code: 0,
             stdout: vec![],
             stderr: vec![]
@@ -393,19 +394,20 @@ async fn a_credential_that_is_not_accepted_any_more_is_replaced() {
 /// A waiting command may have no open requests but watches.
 #[tokio::test]
 async fn a_watch_continues_after_a_token_has_expired() {
-    use kubectl_mariadb::api::{reach::Reach, watch::Watcher};
     use kubectl_mariadb::process::Clock;
     let (heard, mut watched) = tokio::sync::mpsc::unbounded_channel();
-    let server = Server::start(move |request| {
-        if request.query("watch").is_none() {
-            return Answer::Json(json!({ "metadata": { "resourceVersion": "1" }, "items": [] }));
+    let server = FakeApiServer::start(move |request| {
+        if request.query_param("watch").is_none() {
+            return FakeResponse::Json(
+                json!({ "metadata": { "resourceVersion": "1" }, "items": [] }),
+            );
         }
-        let with = request.header("authorization").concat();
+        let with = request.header_values("authorization").concat();
         heard.send(with.clone()).unwrap();
         if with == "Bearer token-2" {
-            Answer::Hang
+            FakeResponse::Hang
         } else {
-            Answer::error(401, "Unauthorized")
+            FakeResponse::error(401, "Unauthorized")
         }
     })
     .await;
@@ -418,17 +420,17 @@ async fn a_watch_continues_after_a_token_has_expired() {
     .unwrap();
     let clock = Clock::Fixed(jiff::Timestamp::UNIX_EPOCH);
     let watcher = Watcher {
-        reach: Reach::new(&api, clock),
+        reachability: ApiReachability::new(&api, clock),
         api,
         clock,
         changed: std::sync::Arc::default(),
     };
-    let nodes = watcher.nodes(None);
+    let nodes = watcher.watch_nodes(None);
     for token in ["Bearer token-1", "Bearer token-2"] {
         let next = tokio::time::timeout(Duration::from_secs(5), watched.recv()).await;
         assert_eq!(next.unwrap().unwrap(), token);
     }
-    assert_eq!(nodes.lost(), None);
+    assert_eq!(nodes.outage(), None);
 }
 
 #[tokio::test]
@@ -436,21 +438,21 @@ async fn a_certificate_that_is_not_accepted_any_more_is_replaced() {
     let refused = std::sync::atomic::AtomicBool::new(false);
     let handler =
         move |request: &Request| match refused.swap(true, std::sync::atomic::Ordering::Relaxed) {
-            false => Answer::error(401, "Unauthorized"),
+            false => FakeResponse::error(401, "Unauthorized"),
             true => no_items(request),
         };
-    let server = Server::builder()
-        .tls(Certificates::for_name("127.0.0.1"))
+    let server = FakeApiServer::builder()
+        .tls(TestCertificates::for_name("127.0.0.1"))
         .start(handler)
         .await;
-    let (certificate, key) = Certificates::client();
+    let (certificate, key) = TestCertificates::generate_client_pem();
     let user = changing(server.dir(), Some((&certificate, &key)));
     let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
         .await
         .unwrap();
     assert_eq!((try_out(&api).await, runs(server.dir())), (Ok(()), 2));
     assert_eq!(
-        server.connections(),
+        server.connection_count(),
         2,
         "a certificate belongs to its connection"
     );
@@ -458,29 +460,31 @@ async fn a_certificate_that_is_not_accepted_any_more_is_replaced() {
 
 #[tokio::test]
 async fn a_read_is_repeated_when_the_server_asks_for_it_and_a_write_is_not() {
-    use kubectl_mariadb::api::writes::{Denied, Resource, create};
     let asked = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
     let seen = asked.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         let mut seen = seen.lock().unwrap();
         seen.push(request.method.clone());
         let code = if seen.len() == 1 { 429 } else { 503 };
         if seen.len() == 3 {
             no_items(request)
         } else {
-            Answer::Later(code, u64::from(seen.len() > 4) * 60)
+            FakeResponse::RetryAfter(code, u64::from(seen.len() > 4) * 60)
         }
     })
     .await;
     let api = server
-        .api_with(|flags| flags.request_timeout = Some(Duration::from_secs(5)))
+        .connect_with(|flags| flags.request_timeout = Some(Duration::from_secs(5)))
         .await;
     assert_eq!(try_out(&api).await, Ok(()));
     assert_eq!(*asked.lock().unwrap(), ["GET", "GET", "GET"]);
-    let denied = create(&api, Resource::Pods, "shop", &json!({}), false)
+    let denied = create_object(&api, ResourceKind::Pods, "shop", &json!({}), false)
         .await
         .unwrap_err();
-    assert!(matches!(denied, Denied::Lost(_)), "{denied:?}");
+    assert!(
+        matches!(denied, ChangeFailure::OutcomeUnknown(_)),
+        "{denied:?}"
+    );
     assert_eq!(
         asked.lock().unwrap().len(),
         4,
@@ -493,11 +497,11 @@ async fn a_read_is_repeated_when_the_server_asks_for_it_and_a_write_is_not() {
 
 #[tokio::test]
 async fn a_plugin_may_give_a_certificate() {
-    let server = Server::builder()
-        .tls(Certificates::for_name("127.0.0.1"))
+    let server = FakeApiServer::builder()
+        .tls(TestCertificates::for_name("127.0.0.1"))
         .start(no_items)
         .await;
-    let (certificate, key) = Certificates::client();
+    let (certificate, key) = TestCertificates::generate_client_pem();
     let user = plugin(
         server.dir(),
         &json!({ "clientCertificateData": certificate, "clientKeyData": key }),
@@ -511,7 +515,7 @@ async fn a_plugin_may_give_a_certificate() {
 
 #[tokio::test]
 async fn a_plugin_that_fails_is_quoted() {
-    let server = Server::start(no_items).await;
+    let server = FakeApiServer::start(no_items).await;
     let entry = |command: &str, script: &str| {
         json!({ "exec": { "apiVersion": "client.authentication.k8s.io/v1", "command": command, "args": ["-c", script],
             "interactiveMode": "Never", "installHint": "install the login tool" } })
@@ -547,7 +551,7 @@ async fn a_plugin_that_fails_is_quoted() {
             .unwrap();
         assert_eq!(
             (failure.kind, failure.message.as_str()),
-            (Kind::Unauthorized, message)
+            (FailureKind::Unauthorized, message)
         );
         assert_eq!(failure.hint.as_deref(), hint);
     }

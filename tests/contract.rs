@@ -1,17 +1,17 @@
-//! The model world must behave as real servers do: the same steps lead to the same states. Only the tests on real servers write
-//! these files (`UPDATE_CONTRACT=1 cargo bed test contract`).
+//! The model world must behave as real servers do: the same steps lead to the same states. Only the
+//! tests on real servers write these files (`UPDATE_CONTRACT=1 cargo bed test contract`).
 
 use jiff::Timestamp;
 use kubectl_mariadb::process::Process;
 
-use crate::support::server::{Answer, Request, Server};
-use crate::support::world::{Cluster, Engine, Pod, Shared, World};
+use crate::support::server::{FakeApiServer, FakeResponse, Request};
+use crate::support::world::{ClusterEngine, PodState, SharedWorld, SimCluster, World};
 
 mod reduce;
 
 /// Plays the steps on `cluster` and compares what the whole program shows after each.
-async fn keeps(contract: &str, cluster: Cluster) {
-    let world = World::with([cluster]);
+async fn keeps(contract: &str, cluster: SimCluster) {
+    let world = World::with_clusters([cluster]);
     let server = world.serve().await;
     let mut played = reduce::parse(contract);
     for step in &mut played {
@@ -23,13 +23,13 @@ async fn keeps(contract: &str, cluster: Cluster) {
     assert_eq!(reduce::render(&played), contract);
 }
 
-fn act(cluster: &mut Cluster, words: &[&str]) {
+fn act(cluster: &mut SimCluster, words: &[&str]) {
     let ordinal = |pod: &str| pod.trim_start_matches("db-").parse::<u32>().unwrap();
     match words {
         ["start"] => {}
         ["write", pod] => match &mut cluster.engine {
-            Engine::Galera(galera) => galera.write(ordinal(pod), 1),
-            Engine::Gtid(replication) => replication.write(ordinal(pod), 1),
+            ClusterEngine::Galera(galera) => galera.write(ordinal(pod), 1),
+            ClusterEngine::Gtid(replication) => replication.write(ordinal(pod), 1),
         },
         // Each of these pods is in a network partition of its own; the others stay together.
         ["cut", pods @ ..] => {
@@ -41,32 +41,32 @@ fn act(cluster: &mut Cluster, words: &[&str]) {
                 .into_iter()
                 .chain(alone.chunks(1))
                 .collect();
-            cluster.as_galera().cut(&sides);
+            cluster.as_galera().partition_network(&sides);
         }
-        ["heal"] => cluster.as_galera().heal(),
+        ["heal"] => cluster.as_galera().heal_network(),
         ["bootstrap", pod] => cluster.as_galera().pc_bootstrap(ordinal(pod)),
         ["scale", replicas] => cluster.scale(replicas.parse().unwrap()),
-        ["stop", "applying", pod] => cluster.as_replication().stop_thread(ordinal(pod)),
-        ["start", "applying", pod] => cluster.as_replication().start_thread(ordinal(pod)),
+        ["stop", "applying", pod] => cluster.as_replication().stop_sql_thread(ordinal(pod)),
+        ["start", "applying", pod] => cluster.as_replication().start_sql_thread(ordinal(pod)),
         _ => panic!("no step: {words:?}"),
     }
 }
 
 /// Readiness probes check whether the server accepts statements.
-fn probe(world: &Shared) {
+fn probe(world: &SharedWorld) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     for (ordinal, member) in &mut cluster.members {
-        if let Pod::Running { ready } = &mut member.pod {
+        if let PodState::Running { ready } = &mut member.pod {
             *ready = match &cluster.engine {
-                Engine::Galera(galera) => galera.serves(*ordinal),
-                Engine::Gtid(_) => true,
+                ClusterEngine::Galera(galera) => galera.is_serving(*ordinal),
+                ClusterEngine::Gtid(_) => true,
             };
         }
     }
 }
 
-async fn look(server: &Server) -> Vec<String> {
+async fn look(server: &FakeApiServer) -> Vec<String> {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) =
         Process::captured(["status", "db", "-n", "shop", "-o", "json"], now);
@@ -85,7 +85,7 @@ async fn look(server: &Server) -> Vec<String> {
 async fn the_world_is_like_galera() {
     keeps(
         include_str!("contract/galera.txt"),
-        Cluster::galera("shop", "db", 3),
+        SimCluster::galera("shop", "db", 3),
     )
     .await;
 }
@@ -94,7 +94,7 @@ async fn the_world_is_like_galera() {
 async fn the_world_is_like_replication() {
     keeps(
         include_str!("contract/replication.txt"),
-        Cluster::replication("shop", "db", 3),
+        SimCluster::replication("shop", "db", 3),
     )
     .await;
 }
@@ -120,10 +120,11 @@ fn a_rollout_looks_the_same_whichever_request_of_a_check_arrives_first() {
         vec![("labelSelector".into(), selector)],
     );
     let rollout = |is_set_first: fn(u32) -> bool| {
-        let world = World::with([Cluster::galera("shop", "db", 3).controlled(true)]);
+        let world =
+            World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(true)]);
         world.lock().cluster("db").set_image("mariadb:11.8.9");
-        let read = |request| match world.answer(request) {
-            Answer::Json(object) => object,
+        let read = |request| match world.respond(request) {
+            FakeResponse::Json(object) => object,
             _ => panic!("no object"),
         };
         let check = |number| {

@@ -1,11 +1,12 @@
-//! `galera grastate`, the whole program against the model world: its output, what it creates, and that nothing is left.
+//! `galera grastate`, the whole program against the model world: its output, what it creates, and
+//! that nothing is left.
 
 use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::program::{Run, run, run_at_terminal};
-use crate::support::world::{Cluster, Pod, Shared, World};
+use crate::support::program::{RunOutput, run_at_terminal, run_plugin};
+use crate::support::world::{PodState, SharedWorld, SimCluster, World};
 
 const GRASTATE: &[&str] = &["galera", "grastate", "db", "-n", "shop"];
 
@@ -13,45 +14,47 @@ fn args<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [GRASTATE, more].concat()
 }
 
-fn galera(change: impl FnOnce(&mut Cluster)) -> Shared {
-    let mut cluster = Cluster::galera("shop", "db", 3);
+fn galera(change: impl FnOnce(&mut SimCluster)) -> SharedWorld {
+    let mut cluster = SimCluster::galera("shop", "db", 3);
     change(&mut cluster);
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
 /// All stopped in order, one after the other, and their pods are gone.
-fn stopped() -> Shared {
+fn stopped() -> SharedWorld {
     galera(|cluster| cluster.scale(0))
 }
 
 /// All killed at one moment with db-1 further than the others; the set is scaled to 0.
-fn killed() -> Shared {
+fn killed() -> SharedWorld {
     galera(|cluster| {
         cluster.as_galera().kill(&[0, 1, 2]);
-        cluster.as_galera().behind(0, 6);
-        cluster.as_galera().behind(2, 1);
+        cluster.as_galera().fall_behind(0, 6);
+        cluster.as_galera().fall_behind(2, 1);
         cluster.replicas = 0;
-        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
+        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
     })
 }
 
-async fn shown(world: &Shared, more: &[&str]) -> String {
+async fn shown(world: &SharedWorld, more: &[&str]) -> String {
     let server = world.serve().await;
-    run(&server, &args(more)).await.text(&server)
+    run_plugin(&server, &args(more))
+        .await
+        .snapshot_text(&server)
 }
 
-async fn document(world: &Shared, more: &[&str]) -> (u8, Value) {
+async fn document(world: &SharedWorld, more: &[&str]) -> (u8, Value) {
     let server = world.serve().await;
-    let run = run(&server, &args(&[more, &["-o", "json"]].concat())).await;
+    let run = run_plugin(&server, &args(&[more, &["-o", "json"]].concat())).await;
     (
-        run.exit,
+        run.exit_code,
         serde_json::from_str(&run.stdout)
             .unwrap_or_else(|why| panic!("{why}: {}{}", run.stdout, run.stderr)),
     )
 }
 
-fn assert_nothing_is_left(world: &Shared) {
-    assert_eq!(world.lock().helpers.alive(), Vec::<&str>::new());
+fn assert_nothing_is_left(world: &SharedWorld) {
+    assert_eq!(world.lock().helpers.job_names(), Vec::<&str>::new());
 }
 
 #[tokio::test]
@@ -83,7 +86,9 @@ async fn the_last_to_leave_is_elected_in_every_form_of_output() {
     let world = stopped();
     let server = world.serve().await;
     assert_eq!(
-        run(&server, &args(&["--yes", "-o", "name"])).await.stdout,
+        run_plugin(&server, &args(&["--yes", "-o", "name"]))
+            .await
+            .stdout,
         "pod/db-0\n"
     );
 }
@@ -130,7 +135,7 @@ async fn a_position_in_the_log_of_the_last_start_needs_no_recovery() {
     let world = galera(|cluster| {
         cluster.as_galera().kill(&[0, 1, 2]);
         for ordinal in 0..3 {
-            cluster.member(ordinal).pod = Pod::Running { ready: false };
+            cluster.member(ordinal).pod = PodState::Running { ready: false };
             cluster.member(ordinal).log = log;
         }
     });
@@ -155,18 +160,18 @@ async fn the_question_is_answered_with_yes_or_no() {
     let world = killed();
     let server = world.serve().await;
     let no = run_at_terminal(&server, &args(&[]), "n\n").await;
-    insta::assert_snapshot!("declined", no.text(&server));
+    insta::assert_snapshot!("declined", no.snapshot_text(&server));
     assert!(world.lock().helpers.created.is_empty());
     // One question for reading, another one for recovering.
     let both = run_at_terminal(&server, &args(&["--recover-positions"]), "y\ny\n").await;
     assert_eq!(
-        (both.exit, both.stderr.matches("[y/N]").count()),
+        (both.exit_code, both.stderr.matches("[y/N]").count()),
         (0, 2),
         "{}",
-        both.text(&server)
+        both.snapshot_text(&server)
     );
     let first = run_at_terminal(&server, &args(&["--recover-positions"]), "yes\nno\n").await;
-    assert_eq!(first.exit, 7, "{}", first.text(&server));
+    assert_eq!(first.exit_code, 7, "{}", first.snapshot_text(&server));
     let recovers = world
         .lock()
         .helpers
@@ -192,12 +197,12 @@ async fn a_dry_run_creates_nothing() {
 #[tokio::test]
 async fn what_the_api_server_would_not_take_is_found_before_anything_is_created() {
     let world = killed();
-    world.lock().helpers.quota = Some(
+    world.lock().helpers.quota_error = Some(
         "pods \"db-0-inspect\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=3",
     );
     insta::assert_snapshot!("quota", shown(&world, &["--yes"]).await);
-    world.lock().helpers.quota = None;
-    world.lock().helpers.injects = Some("istio-proxy");
+    world.lock().helpers.quota_error = None;
+    world.lock().helpers.injected_container = Some("istio-proxy");
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!((exit, &json["stopped"]), (4, &Value::from("denied")));
     assert!(
@@ -207,8 +212,8 @@ async fn what_the_api_server_would_not_take_is_found_before_anything_is_created(
             .contains("istio-proxy"),
         "{json:#}"
     );
-    world.lock().helpers.injects = None;
-    world.lock().denied.insert("create pods");
+    world.lock().helpers.injected_container = None;
+    world.lock().denied_permissions.insert("create pods");
     insta::assert_snapshot!("no_right_to_create", shown(&world, &["--yes"]).await);
     assert!(world.lock().helpers.created.is_empty());
 }
@@ -216,11 +221,14 @@ async fn what_the_api_server_would_not_take_is_found_before_anything_is_created(
 #[tokio::test]
 async fn missing_permissions_to_read_are_named() {
     let world = galera(|cluster| cluster.as_galera().kill(&[0, 1, 2]));
-    world.lock().denied.insert("get pods/exec");
+    world.lock().denied_permissions.insert("get pods/exec");
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!(exit, 8, "{json:#}");
     let world = stopped();
-    world.lock().denied.insert("list persistentvolumeclaims");
+    world
+        .lock()
+        .denied_permissions
+        .insert("list persistentvolumeclaims");
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!(
         (exit, &json["election"]["reasons"][0]["reason"]),
@@ -235,7 +243,7 @@ async fn a_foreign_history_and_an_incomplete_sst_are_reported() {
         .lock()
         .cluster("db")
         .as_galera()
-        .put_foreign(2, 90_000);
+        .set_foreign_history(2, 90_000);
     insta::assert_snapshot!("two_histories", shown(&foreign, &["--yes"]).await);
     let half = killed();
     half.lock()
@@ -281,7 +289,7 @@ async fn no_position_is_recovered_beside_a_server() {
     let world = galera(|cluster| {
         cluster.as_galera().kill(&[0, 1]);
         // It waits for the others, and accepts no SQL connections.
-        cluster.member(2).sql = crate::support::world::Sql::Refuses(
+        cluster.member(2).sql = crate::support::world::SqlBehavior::Refuses(
             "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)",
         );
     });
@@ -304,9 +312,9 @@ async fn an_earlier_helper_is_deleted_if_it_has_ended_and_kept_if_not() {
     let (exit, _) = document(&world, &["--yes"]).await;
     assert_eq!(exit, 0);
     let job = world.lock().helpers.created[0].clone();
-    world.lock().helpers.leave(job.clone(), true);
+    world.lock().helpers.add_leftover_job(job.clone(), true);
     assert_eq!(document(&world, &["--yes"]).await.0, 0);
-    world.lock().helpers.leave(job, false);
+    world.lock().helpers.add_leftover_job(job, false);
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!(exit, 4);
     let why = json["members"][0]["filesUnknown"]["message"]
@@ -314,7 +322,7 @@ async fn an_earlier_helper_is_deleted_if_it_has_ended_and_kept_if_not() {
         .unwrap();
     assert!(why.contains("of another command is running"), "{why}");
     assert_eq!(
-        world.lock().helpers.alive(),
+        world.lock().helpers.job_names(),
         ["db-0-inspect"],
         "it is not ours to delete"
     );
@@ -323,7 +331,7 @@ async fn an_earlier_helper_is_deleted_if_it_has_ended_and_kept_if_not() {
 #[tokio::test]
 async fn a_job_without_a_uid_is_not_taken_for_one_that_was_made() {
     let world = stopped();
-    world.lock().helpers.nameless = true;
+    world.lock().helpers.omits_uid = true;
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!(exit, 4, "{json:#}");
     let why = json["members"][0]["filesUnknown"]["message"]
@@ -356,11 +364,11 @@ async fn recovery_that_fails_is_reported_with_its_reason() {
 #[tokio::test]
 async fn the_deadline_ends_the_command_and_deletes_the_helpers() {
     let world = killed();
-    world.lock().helpers.unscheduled = Some("0/3 nodes are available");
+    world.lock().helpers.unschedulable_reason = Some("0/3 nodes are available");
     let began = std::time::Instant::now();
     let server = world.serve().await;
-    let late: Run = run(&server, &args(&["--yes", "--timeout", "2s"])).await;
-    assert_eq!(late.exit, 6, "{}", late.text(&server));
+    let late: RunOutput = run_plugin(&server, &args(&["--yes", "--timeout", "2s"])).await;
+    assert_eq!(late.exit_code, 6, "{}", late.snapshot_text(&server));
     assert!(began.elapsed() < Duration::from_secs(20));
     assert!(
         late.stderr.contains("no helper pod is left in the cluster"),
@@ -373,10 +381,10 @@ async fn the_deadline_ends_the_command_and_deletes_the_helpers() {
 #[tokio::test]
 async fn a_job_whose_creation_was_cut_off_is_not_called_gone() {
     let world = stopped();
-    world.lock().helpers.silent = true;
+    world.lock().helpers.hangs_on_create = true;
     let server = world.serve().await;
-    let late: Run = run(&server, &args(&["--yes", "--timeout", "2s"])).await;
-    assert_eq!(late.exit, 6, "{}", late.text(&server));
+    let late: RunOutput = run_plugin(&server, &args(&["--yes", "--timeout", "2s"])).await;
+    assert_eq!(late.exit_code, 6, "{}", late.snapshot_text(&server));
     assert!(
         late.stderr
             .contains("not removed yet: db-0-inspect, db-1-inspect, db-2-inspect, which end by"),
@@ -388,7 +396,8 @@ async fn a_job_whose_creation_was_cut_off_is_not_called_gone() {
 
 #[tokio::test]
 async fn helpers_outlive_no_plugin() {
-    // Each Job has a deadline and an owner: Kubernetes ends and deletes it even if the plugin is killed.
+    // Each Job has a deadline and an owner: Kubernetes ends and deletes it even if the plugin is
+    // killed.
     let world = killed();
     document(&world, &["--yes", "--recover-positions"]).await;
     let world = world.lock();
@@ -420,23 +429,23 @@ async fn helpers_outlive_no_plugin() {
 
 #[tokio::test]
 async fn other_clusters_and_wrong_names_are_one_sentence() {
-    let world = World::with([Cluster::replication("shop", "db", 3)]);
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
     insta::assert_snapshot!("not_galera", shown(&world, &[]).await);
-    let several = World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::galera("shop", "users", 3),
+    let several = World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::galera("shop", "users", 3),
     ]);
     let server = several.serve().await;
-    let unnamed = run(&server, &["galera", "grastate", "-n", "shop"]).await;
-    insta::assert_snapshot!("several", unnamed.text(&server));
+    let unnamed = run_plugin(&server, &["galera", "grastate", "-n", "shop"]).await;
+    insta::assert_snapshot!("several", unnamed.snapshot_text(&server));
     let plain = stopped();
     let server = plain.serve().await;
-    let called = run(
+    let called = run_plugin(
         &server,
         &["galera", "grastate", "mariadb/db", "-n", "shop", "--yes"],
     )
     .await;
-    assert_eq!(called.exit, 1, "{}", called.text(&server));
+    assert_eq!(called.exit_code, 1, "{}", called.snapshot_text(&server));
     assert!(
         called.stderr.contains("no MariaDB db is seen") && called.stderr.contains("sts/db"),
         "{}",

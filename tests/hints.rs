@@ -13,7 +13,7 @@ mod user;
 
 use futures::{StreamExt, stream};
 
-use crate::support::cuts::{AT_ONCE, is_exhaustive};
+use crate::support::interruptions::{CONCURRENT_RUNS, is_exhaustive};
 
 use faults::{Fault, Scenario, Shape};
 use site::ObstacleKind;
@@ -54,7 +54,9 @@ async fn follow_hints((label, scenario): (String, Scenario)) -> Result<String, S
 }
 
 async fn assert_all_end_healthy(scenarios: Vec<(String, Scenario)>) {
-    let sessions = stream::iter(scenarios).map(follow_hints).buffered(AT_ONCE);
+    let sessions = stream::iter(scenarios)
+        .map(follow_hints)
+        .buffered(CONCURRENT_RUNS);
     let sessions: Vec<Result<String, String>> = sessions.collect().await;
 
     let mut failures = Vec::new();

@@ -3,27 +3,28 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use kubectl_mariadb::api::PodRef;
-use kubectl_mariadb::api::objects::{Scope, get_stateful_set};
-use kubectl_mariadb::api::script;
-use kubectl_mariadb::api::session::ExecSession;
 use kubectl_mariadb::failure::Exit;
-use kubectl_mariadb::model::fact::{Fact, Obstacle, Why};
-use kubectl_mariadb::model::kubernetes::NodeReady;
-use kubectl_mariadb::model::names::{Ordinal, Target};
-use kubectl_mariadb::model::server::Server;
-use kubectl_mariadb::model::snapshot::Snapshot;
-use kubectl_mariadb::model::wsrep::{ClusterStatus, LocalState};
-use kubectl_mariadb::observe::{self, Depth, probe};
+use kubectl_mariadb::internal::api::{
+    ExecSession, NamespaceScope, PodRef, SCRIPT_LOADER_ARGV, get_stateful_set,
+};
+use kubectl_mariadb::internal::model::{
+    ClusterStatus, Fact, LocalState, NodeReady, Ordinal, Server, Snapshot, SqlObstacle, Target, Why,
+};
+use kubectl_mariadb::internal::observe::{
+    ObserveOptions, ProbeMode, SAMPLE_END_LINE, observe_cluster, observe_fleet, parse_sample,
+    probe_script,
+};
 use kubectl_mariadb::process::Clock;
 
-use crate::support::log::ROUND;
-use crate::support::server::Server as FakeServer;
-use crate::support::world::{Cluster, ExecState, Node, Pod, Shared, Sql, World};
+use crate::support::log::ROUND_DELAY;
+use crate::support::server::FakeApiServer as FakeServer;
+use crate::support::world::{
+    ExecBehavior, NodeState, PodState, SharedWorld, SimCluster, SqlBehavior, World,
+};
 
-fn depth() -> Depth {
-    Depth {
-        exec: true,
+fn depth() -> ObserveOptions {
+    ObserveOptions {
+        should_exec: true,
         pod_timeout: Duration::from_secs(2),
         clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
     }
@@ -34,25 +35,28 @@ async fn look(server: &FakeServer) -> Snapshot {
         namespace: "shop".into(),
         name: "db".into(),
     };
-    observe::cluster(&server.api().await, &target, depth())
+    observe_cluster(&server.connect().await, &target, depth())
         .await
         .unwrap()
 }
 
-async fn look_at(world: &Shared) -> Snapshot {
+async fn look_at(world: &SharedWorld) -> Snapshot {
     look(&world.serve().await).await
 }
 
-fn server(seen: &Snapshot, ordinal: u32) -> &Server {
-    seen.members[&Ordinal(ordinal)].server.known().unwrap()
+fn server(snapshot: &Snapshot, ordinal: u32) -> &Server {
+    snapshot.members[&Ordinal(ordinal)].server.known().unwrap()
 }
 
-fn why(seen: &Snapshot, ordinal: u32) -> &Why {
-    seen.members[&Ordinal(ordinal)].server.known().unwrap_err()
+fn why(snapshot: &Snapshot, ordinal: u32) -> &Why {
+    snapshot.members[&Ordinal(ordinal)]
+        .server
+        .known()
+        .unwrap_err()
 }
 
-fn cluster_status(seen: &Snapshot, ordinal: u32) -> (ClusterStatus, u32) {
-    let status = &server(seen, ordinal).galera.as_ref().unwrap().status;
+fn cluster_status(snapshot: &Snapshot, ordinal: u32) -> (ClusterStatus, u32) {
+    let status = &server(snapshot, ordinal).galera.as_ref().unwrap().status;
     (status.cluster_status.clone(), status.cluster_size)
 }
 
@@ -61,17 +65,17 @@ const NON_PRIMARY: ClusterStatus = ClusterStatus::NonPrimary;
 
 #[tokio::test]
 async fn a_healthy_galera_cluster_is_seen_whole() {
-    let seen = look_at(&World::with([Cluster::galera("shop", "db", 3)])).await;
+    let snapshot = look_at(&World::with_clusters([SimCluster::galera("shop", "db", 3)])).await;
     for ordinal in 0..3 {
-        assert_eq!(cluster_status(&seen, ordinal), (PRIMARY, 3));
-        let galera = server(&seen, ordinal).galera.as_ref().unwrap();
+        assert_eq!(cluster_status(&snapshot, ordinal), (PRIMARY, 3));
+        let galera = server(&snapshot, ordinal).galera.as_ref().unwrap();
         assert_eq!(
             (galera.status.local_state.clone(), galera.view.len()),
             (LocalState::Synced, 3)
         );
-        assert!(seen.members[&Ordinal(ordinal)].files.known().is_ok());
+        assert!(snapshot.members[&Ordinal(ordinal)].files.known().is_ok());
     }
-    let objects = &seen.objects;
+    let objects = &snapshot.objects;
     assert_eq!(objects.claims.known().unwrap().len(), 3);
     assert_eq!(objects.services.known().unwrap().len(), 2);
     assert_eq!(objects.nodes.known().unwrap().len(), 3);
@@ -80,26 +84,30 @@ async fn a_healthy_galera_cluster_is_seen_whole() {
 
 #[tokio::test]
 async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().cluster("db").as_galera().cut(&[&[0, 1], &[2]]);
-    let seen = look_at(&world).await;
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world
+        .lock()
+        .cluster("db")
+        .as_galera()
+        .partition_network(&[&[0, 1], &[2]]);
+    let snapshot = look_at(&world).await;
     assert_eq!(
-        [0, 1, 2].map(|ordinal| cluster_status(&seen, ordinal)),
+        [0, 1, 2].map(|ordinal| cluster_status(&snapshot, ordinal)),
         [(PRIMARY, 2), (PRIMARY, 2), (NON_PRIMARY, 1)]
     );
     // The table still shows the last Primary view.
-    assert_eq!(server(&seen, 2).galera.as_ref().unwrap().view.len(), 3);
+    assert_eq!(server(&snapshot, 2).galera.as_ref().unwrap().view.len(), 3);
 
     world.lock().cluster("db").as_galera().pc_bootstrap(2);
     world.lock().cluster("db").as_galera().write(2, 5);
-    world.lock().cluster("db").as_galera().heal();
-    let seen = look_at(&world).await;
+    world.lock().cluster("db").as_galera().heal_network();
+    let snapshot = look_at(&world).await;
     assert_eq!(
-        [0, 1, 2].map(|ordinal| cluster_status(&seen, ordinal)),
+        [0, 1, 2].map(|ordinal| cluster_status(&snapshot, ordinal)),
         [(PRIMARY, 2), (PRIMARY, 2), (PRIMARY, 1)]
     );
     let committed = |ordinal| {
-        server(&seen, ordinal)
+        server(&snapshot, ordinal)
             .galera
             .as_ref()
             .unwrap()
@@ -112,8 +120,8 @@ async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
 
 #[tokio::test]
 async fn quorum_follows_kills_clean_stops_and_returns() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let galera = |act: fn(&mut crate::support::world::galera::Galera)| {
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    let galera = |act: fn(&mut crate::support::world::galera::SimGalera)| {
         act(world.lock().cluster("db").as_galera());
     };
     // Two at one moment: no majority is left.
@@ -126,18 +134,18 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
     // One after the other by clean stops: the last one stays Primary.
     galera(|galera| galera.stop(2));
     galera(|galera| galera.stop(1));
-    let seen = look_at(&world).await;
-    assert_eq!(cluster_status(&seen, 0), (PRIMARY, 1));
+    let snapshot = look_at(&world).await;
+    assert_eq!(cluster_status(&snapshot, 0), (PRIMARY, 1));
     assert!(
         matches!(
-            why(&seen, 1),
+            why(&snapshot, 1),
             Why::NoSql {
-                obstacle: Obstacle::NoSocket,
+                obstacle: SqlObstacle::NoSocket,
                 ..
             } | Why::NotRunning(_)
         ),
         "{:?}",
-        why(&seen, 1)
+        why(&snapshot, 1)
     );
     galera(|galera| galera.stop(0));
     let files = look_at(&world)
@@ -156,23 +164,26 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
 
 #[tokio::test]
 async fn odd_moments_are_what_the_servers_report() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").as_galera().disconnect(2);
-    let seen = look_at(&world).await;
-    assert_eq!(cluster_status(&seen, 2), (ClusterStatus::Disconnected, 0));
-    assert_eq!(cluster_status(&seen, 0), (PRIMARY, 2));
+    let snapshot = look_at(&world).await;
+    assert_eq!(
+        cluster_status(&snapshot, 2),
+        (ClusterStatus::Disconnected, 0)
+    );
+    assert_eq!(cluster_status(&snapshot, 0), (PRIMARY, 2));
 
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").as_galera().lose_history();
-    let seen = look_at(&world).await;
-    let status = &server(&seen, 1).galera.as_ref().unwrap().status;
+    let snapshot = look_at(&world).await;
+    let status = &server(&snapshot, 1).galera.as_ref().unwrap().status;
     assert!(status.cluster_state_uuid.is_nil() && status.local_state_uuid.is_nil());
     assert_eq!((status.conf_id, status.last_committed), (Some(0), Some(0)));
 }
 
 #[tokio::test]
 async fn replication_is_seen_with_threads_and_positions() {
-    let world = World::with([Cluster::replication("shop", "db", 3)]);
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
     {
         let mut world = world.lock();
         let replication = world.cluster("db").as_replication();
@@ -184,125 +195,144 @@ async fn replication_is_seen_with_threads_and_positions() {
             .stop_applying(1062, "Duplicate entry '1' for key 'PRIMARY'");
         replication.write(0, 3);
     }
-    let seen = look_at(&world).await;
+    let snapshot = look_at(&world).await;
     assert_eq!(
-        [0, 1, 2].map(|ordinal| server(&seen, ordinal).read_only),
+        [0, 1, 2].map(|ordinal| server(&snapshot, ordinal).read_only),
         [false, true, true]
     );
     assert_eq!(
-        [0, 1, 2].map(|ordinal| server(&seen, ordinal).gtid.binlog_pos.to_string()),
+        [0, 1, 2].map(|ordinal| server(&snapshot, ordinal).gtid.binlog_pos.to_string()),
         ["0-100-10", "0-100-10", "0-100-7"]
     );
-    assert_eq!(server(&seen, 0).replicas_connected, 2);
-    let channel = &server(&seen, 2).channels[0];
-    assert_eq!((channel.sql_running, channel.lag_seconds), (false, None));
+    assert_eq!(server(&snapshot, 0).replicas_connected, 2);
+    let channel = &server(&snapshot, 2).channels[0];
+    assert_eq!(
+        (channel.is_sql_thread_running, channel.lag_seconds),
+        (false, None)
+    );
     assert_eq!(channel.sql_error.as_ref().unwrap().code, 1062);
-    assert_eq!(seen.ordinal_at(&channel.source_host), Some(Ordinal(0)));
+    assert_eq!(
+        snapshot.ordinal_for_host(&channel.source_host),
+        Some(Ordinal(0))
+    );
 
     // A replica of a replica.
-    world.lock().cluster("db").as_replication().follow(2, 1);
+    world.lock().cluster("db").as_replication().set_source(2, 1);
     world.lock().cluster("db").as_replication().write(0, 1);
-    let seen = look_at(&world).await;
-    assert_eq!(server(&seen, 2).gtid.slave_pos.to_string(), "0-100-11");
+    let snapshot = look_at(&world).await;
+    assert_eq!(server(&snapshot, 2).gtid.slave_pos.to_string(), "0-100-11");
     assert_eq!(
-        [0, 1].map(|ordinal| server(&seen, ordinal).replicas_connected),
+        [0, 1].map(|ordinal| server(&snapshot, ordinal).replicas_connected),
         [1, 1]
     );
 
     // A write on a replica reaches only its own replicas.
     world.lock().cluster("db").as_replication().write(1, 1);
-    let seen = look_at(&world).await;
-    assert!(!server(&seen, 1).errant_against(server(&seen, 0)).is_empty());
-    assert!(server(&seen, 2).errant_against(server(&seen, 1)).is_empty());
+    let snapshot = look_at(&world).await;
+    assert!(
+        !server(&snapshot, 1)
+            .errant_against(server(&snapshot, 0))
+            .is_empty()
+    );
+    assert!(
+        server(&snapshot, 2)
+            .errant_against(server(&snapshot, 1))
+            .is_empty()
+    );
 }
 
 #[tokio::test]
 async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
-    let world = World::with([Cluster::galera("shop", "db", 11)]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 11)]);
     {
         let mut world = world.lock();
         let cluster = world.cluster("db");
-        cluster.member(1).exec = ExecState::Breaks;
-        cluster.member(2).pod = Pod::Pending("0/3 nodes are available");
-        cluster.member(3).pod = Pod::Absent;
+        cluster.member(1).exec = ExecBehavior::ResetsMidway;
+        cluster.member(2).pod = PodState::Pending("0/3 nodes are available");
+        cluster.member(3).pod = PodState::Absent;
         cluster.crash_loop(4);
-        cluster.member(5).sql = Sql::Refuses(
+        cluster.member(5).sql = SqlBehavior::Refuses(
             "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)",
         );
-        cluster.member(6).exec = ExecState::Missing;
-        cluster.member(7).exec = ExecState::EndsWithoutStatus;
-        cluster.member(8).exec = ExecState::Late(Duration::from_millis(200));
-        cluster.member(9).sql = Sql::Unresponsive;
-        cluster.member(10).sql = Sql::NoClient;
+        cluster.member(6).exec = ExecBehavior::ContainerMissing;
+        cluster.member(7).exec = ExecBehavior::EndsWithoutStatus;
+        cluster.member(8).exec = ExecBehavior::Delayed(Duration::from_millis(200));
+        cluster.member(9).sql = SqlBehavior::Unresponsive;
+        cluster.member(10).sql = SqlBehavior::NoClient;
     }
-    let seen = look_at(&world).await;
-    assert!(seen.members[&Ordinal(0)].server.known().is_ok());
+    let snapshot = look_at(&world).await;
+    assert!(snapshot.members[&Ordinal(0)].server.known().is_ok());
     assert!(
-        matches!(why(&seen, 1), Why::Failed(text) if text.contains("the connection broke")),
+        matches!(why(&snapshot, 1), Why::Failed(text) if text.contains("the connection broke")),
         "{:?}",
-        why(&seen, 1)
+        why(&snapshot, 1)
     );
     assert_eq!(
-        *why(&seen, 2),
+        *why(&snapshot, 2),
         Why::NotRunning(
             "the pod is not on any node: Unschedulable: 0/3 nodes are available".into()
         )
     );
     assert_eq!(
-        *why(&seen, 3),
+        *why(&snapshot, 3),
         Why::NotRunning("there is no pod db-3".into())
     );
-    assert!(matches!(why(&seen, 4), Why::NotRunning(text) if text.contains("CrashLoopBackOff")));
+    assert!(
+        matches!(why(&snapshot, 4), Why::NotRunning(text) if text.contains("CrashLoopBackOff"))
+    );
     assert!(matches!(
-        why(&seen, 5),
+        why(&snapshot, 5),
         Why::NoSql {
-            obstacle: Obstacle::WrongPassword,
+            obstacle: SqlObstacle::WrongPassword,
             ..
         }
     ));
-    assert!(matches!(why(&seen, 6), Why::NotRunning(text) if text.contains("container not found")));
     assert!(
-        matches!(why(&seen, 7), Why::Failed(text) if text.contains("no exit code arrived")),
-        "{:?}",
-        why(&seen, 7)
+        matches!(why(&snapshot, 6), Why::NotRunning(text) if text.contains("container not found"))
     );
-    assert!(seen.members[&Ordinal(8)].server.known().is_ok());
+    assert!(
+        matches!(why(&snapshot, 7), Why::Failed(text) if text.contains("no exit code arrived")),
+        "{:?}",
+        why(&snapshot, 7)
+    );
+    assert!(snapshot.members[&Ordinal(8)].server.known().is_ok());
     assert!(
         matches!(
-            why(&seen, 9),
+            why(&snapshot, 9),
             Why::NoSql {
-                obstacle: Obstacle::Unresponsive,
+                obstacle: SqlObstacle::Unresponsive,
                 ..
             }
         ),
         "{:?}",
-        why(&seen, 9)
+        why(&snapshot, 9)
     );
     assert!(matches!(
-        why(&seen, 10),
+        why(&snapshot, 10),
         Why::NoSql {
-            obstacle: Obstacle::NoClient,
+            obstacle: SqlObstacle::NoClient,
             ..
         }
     ));
-    assert!(seen.members[&Ordinal(5)].files.known().is_ok());
+    assert!(snapshot.members[&Ordinal(5)].files.known().is_ok());
 }
 
 #[tokio::test]
 async fn a_node_that_does_not_respond_costs_the_pod_timeout_and_the_others_are_shown() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().cluster("db").member(1).exec = ExecState::Hangs;
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world.lock().cluster("db").member(1).exec = ExecBehavior::Hangs;
     let server = world.serve().await;
     let target = Target {
         namespace: "shop".into(),
         name: "db".into(),
     };
     let limit = Duration::from_millis(400);
-    let (api, started) = (server.api().await, Instant::now());
-    let seen = observe::cluster(
+    let api = server.connect().await;
+    let started = Instant::now();
+    let snapshot = observe_cluster(
         &api,
         &target,
-        Depth {
+        ObserveOptions {
             pod_timeout: limit,
             ..depth()
         },
@@ -314,17 +344,20 @@ async fn a_node_that_does_not_respond_costs_the_pod_timeout_and_the_others_are_s
         "{:?}",
         started.elapsed()
     );
-    assert_eq!(*why(&seen, 1), Why::TimedOut(limit));
-    assert_eq!(cluster_status(&seen, 2), (PRIMARY, 3));
+    assert_eq!(*why(&snapshot, 1), Why::TimedOut(limit));
+    assert_eq!(cluster_status(&snapshot, 2), (PRIMARY, 3));
 }
 
 #[tokio::test]
 async fn nodes_are_seen_as_their_kubelets_are() {
-    let world = World::with([Cluster::replication("shop", "db", 3)]);
-    world.lock().nodes.insert("n2".into(), Node::NotReady);
-    world.lock().nodes.insert("n3".into(), Node::Unresponsive);
-    let seen = look_at(&world).await;
-    let ready: Vec<&NodeReady> = seen
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
+    world.lock().nodes.insert("n2".into(), NodeState::NotReady);
+    world
+        .lock()
+        .nodes
+        .insert("n3".into(), NodeState::Unresponsive);
+    let snapshot = look_at(&world).await;
+    let ready: Vec<&NodeReady> = snapshot
         .objects
         .nodes
         .known()
@@ -347,17 +380,17 @@ async fn nodes_are_seen_as_their_kubelets_are() {
 
 #[tokio::test]
 async fn an_api_server_in_trouble_is_a_failure_in_its_own_words() {
-    let world = World::with([Cluster::replication("shop", "db", 3)]);
-    world.lock().down = Some((503, "etcd has no leader"));
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
+    world.lock().api_error = Some((503, "etcd has no leader"));
     let server = world.serve().await;
     let target = Target {
         namespace: "shop".into(),
         name: "db".into(),
     };
-    let failure = observe::cluster(&server.api().await, &target, depth())
+    let failure = observe_cluster(&server.connect().await, &target, depth())
         .await
         .unwrap_err();
-    assert_eq!(failure.exit(), Exit::Unobserved);
+    assert_eq!(failure.exit_code(), Exit::Unobserved);
     assert!(
         failure.message.ends_with(": etcd has no leader"),
         "{failure}"
@@ -366,54 +399,54 @@ async fn an_api_server_in_trouble_is_a_failure_in_its_own_words() {
 
 #[tokio::test]
 async fn a_missing_permission_leaves_the_rest() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world
         .lock()
-        .denied
+        .denied_permissions
         .extend(["get pods/exec", "get nodes", "list events"]);
-    let seen = look_at(&world).await;
+    let snapshot = look_at(&world).await;
     assert_eq!(
-        *why(&seen, 0),
+        *why(&snapshot, 0),
         Why::Forbidden("get pods/exec in namespace shop".into())
     );
     assert_eq!(
-        seen.objects.nodes,
+        snapshot.objects.nodes,
         Fact::Unknown(Why::Forbidden("get nodes".into()))
     );
     assert_eq!(
-        seen.objects.events,
+        snapshot.objects.events,
         Fact::Unknown(Why::Forbidden("list events in namespace shop".into()))
     );
-    assert_eq!(seen.objects.claims.known().unwrap().len(), 3);
+    assert_eq!(snapshot.objects.claims.known().unwrap().len(), 3);
 }
 
 #[tokio::test]
 async fn a_session_takes_every_sample_through_one_exec() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     let server = world.serve().await;
-    let api = server.api().await;
+    let api = server.connect().await;
     let layout = get_stateful_set(&api, "shop", "db").await.unwrap().layout;
-    let script = probe::script(&layout, probe::Observations::Session);
+    let script = probe_script(&layout, ProbeMode::Session);
     let pod = PodRef {
         namespace: "shop".into(),
         name: "db-0".into(),
-        container: layout.container,
+        container: layout.server_container,
     };
     let limit = Duration::from_secs(5);
     let mut session = ExecSession::open(
         &api,
         &pod,
-        &script::LOADER,
+        &SCRIPT_LOADER_ARGV,
         script.as_bytes(),
-        probe::END,
+        SAMPLE_END_LINE,
         limit,
     )
     .await
     .unwrap();
     for expected in [10, 11, 12] {
-        let mut sample = session.sample(limit).await.unwrap();
-        sample.extend(probe::END.as_bytes());
-        let seen = probe::read(&sample, Timestamp::UNIX_EPOCH).server;
+        let mut sample = session.request_sample(limit).await.unwrap();
+        sample.extend(SAMPLE_END_LINE.as_bytes());
+        let seen = parse_sample(&sample, Timestamp::UNIX_EPOCH).server;
         let committed = seen
             .known()
             .unwrap()
@@ -430,42 +463,46 @@ async fn a_session_takes_every_sample_through_one_exec() {
 
 #[tokio::test]
 async fn one_cluster_takes_two_rounds() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server = world.serve_as(FakeServer::builder().delay(ROUND)).await;
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    let server = world
+        .serve_with(FakeServer::builder().delay(ROUND_DELAY))
+        .await;
     look(&server).await;
     // The second round takes over the connections of the first; a race may open one more.
     assert!(
-        (6..=7).contains(&server.connections()),
+        (6..=7).contains(&server.connection_count()),
         "{}",
-        server.connections()
+        server.connection_count()
     );
-    insta::assert_snapshot!(server.log().text());
+    insta::assert_snapshot!(server.log().render());
 }
 
 #[tokio::test]
 async fn the_only_cluster_of_a_namespace_takes_two_rounds_without_its_name() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server = world.serve_as(FakeServer::builder().delay(ROUND)).await;
-    observe::fleet(
-        &server.api().await,
-        Scope::Namespace("shop"),
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    let server = world
+        .serve_with(FakeServer::builder().delay(ROUND_DELAY))
+        .await;
+    observe_fleet(
+        &server.connect().await,
+        NamespaceScope::Namespace("shop"),
         None,
         depth(),
         |_| {},
     )
     .await
     .unwrap();
-    assert_eq!(server.log().rounds().len(), 2, "{}", server.log().text());
+    assert_eq!(server.log().rounds().len(), 2, "{}", server.log().render());
 }
 
 #[tokio::test]
 async fn a_fleet_takes_a_fixed_number_of_lists() {
-    let clusters = (0..8).map(|number| Cluster::replication("shop", &format!("db{number}"), 2));
-    let world = World::with(clusters.chain([Cluster::galera("other", "g", 3)]));
+    let clusters = (0..8).map(|number| SimCluster::replication("shop", &format!("db{number}"), 2));
+    let world = World::with_clusters(clusters.chain([SimCluster::galera("other", "g", 3)]));
     let server = world.serve().await;
-    let seen = observe::fleet(
-        &server.api().await,
-        Scope::AllNamespaces,
+    let snapshot = observe_fleet(
+        &server.connect().await,
+        NamespaceScope::AllNamespaces,
         None,
         depth(),
         |_| {},
@@ -473,14 +510,14 @@ async fn a_fleet_takes_a_fixed_number_of_lists() {
     .await
     .unwrap()
     .clusters;
-    assert_eq!(seen.len(), 9);
-    assert!(seen.iter().all(|snapshot| {
+    assert_eq!(snapshot.len(), 9);
+    assert!(snapshot.iter().all(|snapshot| {
         snapshot
             .members
             .values()
             .all(|member| member.server.known().is_ok())
     }));
-    let text = server.log().text();
+    let text = server.log().render();
     let lists = text
         .lines()
         .filter(|line| !line.contains("/exec"))

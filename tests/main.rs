@@ -1,4 +1,5 @@
-//! Everything that needs an API server, against one inside the test process. One binary, for one link.
+//! Everything that needs an API server, against one inside the test process. One binary, for one
+//! link.
 
 mod support;
 

@@ -1,41 +1,41 @@
-//! The manager of a cluster: found by owner, by name, in every API group, and without permission to read it.
+//! The manager of a cluster: found by owner, by name, in every API group, and without permission to
+//! read it.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kubectl_mariadb::api::objects::Scope;
-use kubectl_mariadb::model::fact::{Fact, Why};
-use kubectl_mariadb::model::manager::{Manager, Operator};
-use kubectl_mariadb::model::names::{Ordinal, Target};
-use kubectl_mariadb::model::operator::{ApiGroup, BackupKind, ClusterMode};
-use kubectl_mariadb::observe::{self, Depth};
+use kubectl_mariadb::internal::api::NamespaceScope;
+use kubectl_mariadb::internal::model::{
+    BackupKind, ClusterMode, Fact, Manager, Operator, OperatorApiGroup, Ordinal, Target, Why,
+};
+use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster, observe_fleet};
 use kubectl_mariadb::process::Clock;
 use serde_json::json;
 
-use crate::support::server::Server;
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::server::FakeApiServer;
+use crate::support::world::{SharedWorld, SimCluster, World};
 
-fn depth() -> Depth {
-    Depth {
-        exec: true,
+fn depth() -> ObserveOptions {
+    ObserveOptions {
+        should_exec: true,
         pod_timeout: Duration::from_secs(2),
         clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
     }
 }
 
-async fn manager_seen(server: &Server) -> Manager {
+async fn manager_seen(server: &FakeApiServer) -> Manager {
     let target = Target {
         namespace: "shop".into(),
         name: "db".into(),
     };
-    observe::cluster(&server.api().await, &target, depth())
+    observe_cluster(&server.connect().await, &target, depth())
         .await
         .unwrap()
         .objects
         .manager
 }
 
-async fn manager(world: &Shared) -> Manager {
+async fn manager(world: &SharedWorld) -> Manager {
     manager_seen(&world.serve().await).await
 }
 
@@ -45,34 +45,40 @@ fn operator(manager: &Manager) -> &Operator {
 
 #[tokio::test]
 async fn an_operator_is_read_with_what_it_believes() {
-    let mut cluster = Cluster::galera("shop", "db", 3).managed();
+    let mut cluster = SimCluster::galera("shop", "db", 3).with_passive_operator();
     cluster.operator().spec["galera"]["recovery"]["forceClusterBootstrapInPod"] = "db-1".into();
     cluster.operator().status["galeraRecovery"] = json!({
         "state": { "db-0": { "version": "2.1", "uuid": "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170", "seqno": -1, "safeToBootstrap": false } },
         "recovered": { "db-0": { "uuid": "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170", "seqno": 23 } },
         "bootstrap": { "pod": "db-1", "time": "2026-01-02T03:05:00Z" }, "podsRestarted": true,
     });
-    let manager = manager(&World::with([cluster])).await;
+    let manager = manager(&World::with_clusters([cluster])).await;
     let operator = operator(&manager);
-    assert_eq!((operator.group, operator.owns), (ApiGroup::MariaDb, true));
+    assert_eq!(
+        (operator.group, operator.owns_stateful_set),
+        (OperatorApiGroup::MariaDb, true)
+    );
     let view = operator.view.known().unwrap();
     assert_eq!(
         (view.spec.mode, view.spec.primary_index),
         (ClusterMode::Galera, Some(Ordinal(0)))
     );
-    assert_eq!(view.spec.force_bootstrap_in.as_deref(), Some("db-1"));
+    assert_eq!(view.spec.force_bootstrap_pod.as_deref(), Some("db-1"));
     assert_eq!(view.spec.min_cluster_size.as_deref(), Some("1"));
     assert_eq!(
-        view.data_plane()
+        view.data_plane_version()
             .map(|version| version.to_string())
             .as_deref(),
         Some("26.10.1")
     );
     let recovery = view.status.recovery.as_ref().unwrap();
-    assert_eq!(recovery.states["db-0"].position.seqno, None);
-    assert_eq!(recovery.recovered["db-0"].seqno, Some(23));
+    assert_eq!(recovery.grastates["db-0"].position.seqno, None);
+    assert_eq!(recovery.recovered_positions["db-0"].seqno, Some(23));
     assert_eq!(
-        (recovery.bootstrap_pod.as_deref(), recovery.pods_restarted),
+        (
+            recovery.bootstrap_pod.as_deref(),
+            recovery.has_restarted_pods
+        ),
         (Some("db-1"), true)
     );
     assert_eq!(operator.backups, Fact::Known(vec![]));
@@ -80,11 +86,11 @@ async fn an_operator_is_read_with_what_it_believes() {
 
 #[tokio::test]
 async fn a_set_without_an_owner_costs_one_request() {
-    let server = World::with([Cluster::galera("shop", "db", 3)])
+    let server = World::with_clusters([SimCluster::galera("shop", "db", 3)])
         .serve()
         .await;
     assert_eq!(manager_seen(&server).await, Manager::StatefulSet);
-    let text = server.log().text();
+    let text = server.log().render();
     assert_eq!(text.matches("mariadb.com").count(), 1, "{text}");
     assert!(
         !text.contains("backups") && !text.contains("jobs") && !text.contains("deployments"),
@@ -94,10 +100,10 @@ async fn a_set_without_an_owner_costs_one_request() {
 
 #[tokio::test]
 async fn an_object_that_may_not_be_read_is_an_extra_only_if_something_hints_at_it() {
-    let world = World::with([Cluster::galera("shop", "db", 3).managed()]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3).with_passive_operator()]);
     world
         .lock()
-        .denied
+        .denied_permissions
         .extend(["get mariadbs", "list physicalbackups"]);
     let manager_of_owned = manager(&world).await;
     let operator = operator(&manager_of_owned);
@@ -110,18 +116,18 @@ async fn an_object_that_may_not_be_read_is_an_extra_only_if_something_hints_at_i
         operator.backups.known().err().cloned(),
         forbidden("list physicalbackups.k8s.mariadb.com")
     );
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().denied.insert("get mariadbs");
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world.lock().denied_permissions.insert("get mariadbs");
     assert_eq!(manager(&world).await, Manager::StatefulSet);
 }
 
 #[tokio::test]
 async fn older_groups_are_asked_only_where_the_owner_names_one() {
     for (group, expected) in [
-        ("enterprise.mariadb.com", ApiGroup::Enterprise),
-        ("mariadb.mmontes.io", ApiGroup::Mmontes),
+        ("enterprise.mariadb.com", OperatorApiGroup::Enterprise),
+        ("mariadb.mmontes.io", OperatorApiGroup::Mmontes),
     ] {
-        let mut cluster = Cluster::replication("shop", "db", 3).managed();
+        let mut cluster = SimCluster::replication("shop", "db", 3).with_passive_operator();
         cluster.operator().group = group;
         let spec = &mut cluster.operator().spec;
         spec["replication"]["primary"] = json!({ "podIndex": 2, "automaticFailover": false });
@@ -129,8 +135,8 @@ async fn older_groups_are_asked_only_where_the_owner_names_one() {
         cluster.operator().status["replication"] = json!(null);
         cluster.operator().status["replicationStatus"] =
             json!({ "db-0": "Master", "db-1": "Slave" });
-        let manager = manager(&World::with([cluster])).await;
-        let view = manager.view().unwrap();
+        let manager = manager(&World::with_clusters([cluster])).await;
+        let view = manager.operator_view().unwrap();
         assert_eq!(view.group, expected);
         assert_eq!(
             (view.spec.primary_index, view.spec.auto_failover),
@@ -146,7 +152,7 @@ async fn older_groups_are_asked_only_where_the_owner_names_one() {
 
 #[tokio::test]
 async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
-    let mut cluster = Cluster::replication("shop", "db", 3).managed();
+    let mut cluster = SimCluster::replication("shop", "db", 3).with_passive_operator();
     let backup = |kind: &str, name: &str, of: &str| {
         json!({
             "kind": kind, "metadata": { "name": name, "namespace": "shop", "uid": format!("uid-{name}") },
@@ -173,7 +179,10 @@ async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
         job("phys-1", by("PhysicalBackup", "phys"), "Failed"),
         job("unrelated", by("CronJob", "cleanup"), "Complete"),
     ];
-    let world = World::with([cluster, Cluster::replication("shop", "db2", 1).managed()]);
+    let world = World::with_clusters([
+        cluster,
+        SimCluster::replication("shop", "db2", 1).with_passive_operator(),
+    ]);
     let manager = manager(&world).await;
     let backups = manager.operator().unwrap().backups.known().unwrap();
     assert_eq!(
@@ -199,39 +208,52 @@ async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
 
 #[tokio::test]
 async fn a_fleet_asks_for_all_objects_at_once() {
-    let managed =
-        (0..5).map(|number| Cluster::replication("shop", &format!("db{number}"), 2).managed());
-    let mut enterprise = Cluster::galera("other", "g", 3).managed();
+    let managed = (0..5).map(|number| {
+        SimCluster::replication("shop", &format!("db{number}"), 2).with_passive_operator()
+    });
+    let mut enterprise = SimCluster::galera("other", "g", 3).with_passive_operator();
     enterprise.operator().group = "enterprise.mariadb.com";
-    let world = World::with(managed.chain([enterprise, Cluster::galera("other", "plain", 3)]));
+    let world =
+        World::with_clusters(managed.chain([enterprise, SimCluster::galera("other", "plain", 3)]));
     let server = world.serve().await;
-    let fleet = observe::fleet(
-        &server.api().await,
-        Scope::AllNamespaces,
+    let fleet = observe_fleet(
+        &server.connect().await,
+        NamespaceScope::AllNamespaces,
         None,
         depth(),
         |_| {},
     )
     .await
     .unwrap();
-    assert_eq!((fleet.unmade, fleet.unlisted), (Vec::new(), None));
-    let managers: Vec<Option<ApiGroup>> = fleet
+    assert_eq!(
+        (fleet.without_stateful_set, fleet.incomplete_reason),
+        (Vec::new(), None)
+    );
+    let managers: Vec<Option<OperatorApiGroup>> = fleet
         .clusters
         .iter()
-        .map(|snapshot| snapshot.objects.manager.view().map(|view| view.group))
+        .map(|snapshot| {
+            snapshot
+                .objects
+                .manager
+                .operator_view()
+                .map(|view| view.group)
+        })
         .collect();
-    assert_eq!(managers[..2], [Some(ApiGroup::Enterprise), None]);
-    assert_eq!(managers[2..], [Some(ApiGroup::MariaDb); 5]);
-    let text = server.log().text();
+    assert_eq!(managers[..2], [Some(OperatorApiGroup::Enterprise), None]);
+    assert_eq!(managers[2..], [Some(OperatorApiGroup::MariaDb); 5]);
+    let text = server.log().render();
     let lists = text
         .lines()
         .filter(|line| line.contains("GET") && !line.contains("/exec"))
         .count();
-    // Ten of any fleet (see `look`); the older group, two kinds of backups of each of two groups, jobs, Deployments.
+    // Ten of any fleet (see `look`); the older group, two kinds of backups of each of two groups,
+    // jobs, Deployments.
     assert_eq!(lists, 10 + 1 + 2 * 2 + 2, "{text}");
 }
 
-/// In any API group, although no existing object refers to it; with as many requests as for any other fleet of these groups.
+/// In any API group, although no existing object refers to it; with as many requests as for any
+/// other fleet of these groups.
 #[tokio::test]
 async fn an_object_without_a_set_is_found_in_every_group() {
     let groups = [
@@ -242,16 +264,21 @@ async fn an_object_without_a_set_is_found_in_every_group() {
     ];
     for (group, older) in groups {
         let unmade = |number| {
-            let mut cluster = Cluster::galera("other", &format!("lost{number}"), 3).managed();
+            let mut cluster =
+                SimCluster::galera("other", &format!("lost{number}"), 3).with_passive_operator();
             cluster.operator().group = group;
-            cluster.operator().without_set = true;
+            cluster.operator().is_set_missing = true;
             cluster
         };
-        let world = World::with((0..7).map(unmade).chain([Cluster::galera("shop", "db", 3)]));
+        let world = World::with_clusters(
+            (0..7)
+                .map(unmade)
+                .chain([SimCluster::galera("shop", "db", 3)]),
+        );
         let server = world.serve().await;
-        let fleet = observe::fleet(
-            &server.api().await,
-            Scope::AllNamespaces,
+        let fleet = observe_fleet(
+            &server.connect().await,
+            NamespaceScope::AllNamespaces,
             None,
             depth(),
             |_| {},
@@ -259,7 +286,7 @@ async fn an_object_without_a_set_is_found_in_every_group() {
         .await
         .unwrap();
         let names: Vec<String> = fleet
-            .unmade
+            .without_stateful_set
             .iter()
             .map(|unmade| unmade.target().to_string())
             .collect();
@@ -268,7 +295,7 @@ async fn an_object_without_a_set_is_found_in_every_group() {
             (7, "other/lost0", 1),
             "{group}"
         );
-        let text = server.log().text();
+        let text = server.log().render();
         let requests = text
             .lines()
             .filter(|line| line.contains("GET") && !line.contains("/exec"))
@@ -279,7 +306,7 @@ async fn an_object_without_a_set_is_found_in_every_group() {
             namespace: "other".into(),
             name: "lost0".into(),
         };
-        let failure = observe::cluster(&server.api().await, &target, depth())
+        let failure = observe_cluster(&server.connect().await, &target, depth())
             .await
             .unwrap_err();
         assert!(
@@ -288,42 +315,43 @@ async fn an_object_without_a_set_is_found_in_every_group() {
                 .starts_with("MariaDB lost0 in namespace other has no StatefulSet: "),
             "{failure}"
         );
-        let selected = observe::fleet(
-            &server.api().await,
-            Scope::AllNamespaces,
+        let selected = observe_fleet(
+            &server.connect().await,
+            NamespaceScope::AllNamespaces,
             Some("app=db"),
             depth(),
             |_| {},
         )
         .await;
-        assert_eq!(selected.unwrap().unmade, []);
+        assert_eq!(selected.unwrap().without_stateful_set, []);
     }
 }
 
-/// A missing permission to list the objects is reported if the API server has their kind, and not if the kind is unknown.
+/// A missing permission to list the objects is reported if the API server has their kind, and not
+/// if the kind is unknown.
 #[tokio::test]
 async fn what_may_not_be_listed_is_missed_only_where_it_is_served() {
-    let world = World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::galera("shop", "managed", 3).managed(),
+    let world = World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::galera("shop", "managed", 3).with_passive_operator(),
     ]);
-    world.lock().denied.insert("list mariadbs");
-    let unlisted = async |world: &Shared| {
+    world.lock().denied_permissions.insert("list mariadbs");
+    let unlisted = async |world: &SharedWorld| {
         let server = world.serve().await;
-        observe::fleet(
-            &server.api().await,
-            Scope::AllNamespaces,
+        observe_fleet(
+            &server.connect().await,
+            NamespaceScope::AllNamespaces,
             None,
             depth(),
             |_| {},
         )
         .await
         .unwrap()
-        .unlisted
+        .incomplete_reason
     };
     let forbidden = Why::Forbidden("list mariadbs.k8s.mariadb.com in all namespaces".into());
     assert_eq!(unlisted(&world).await, Some(forbidden));
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().denied.insert("list mariadbs");
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world.lock().denied_permissions.insert("list mariadbs");
     assert_eq!(unlisted(&world).await, None);
 }

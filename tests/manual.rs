@@ -1,5 +1,5 @@
-//! `docs/commands.md`: the manual of each command, and what its examples print. They run against a simulated cluster, so the page shows no
-//! output that does not exist.
+//! `docs/commands.md`: the manual of each command, and what its examples print. They run against a
+//! simulated cluster, so the page shows no output that does not exist.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -7,26 +7,26 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::Command;
 use futures::stream::{self, StreamExt as _};
-use kubectl_mariadb::cli::manual::{self, ALWAYS, ManualPage};
+use kubectl_mariadb::internal::cli::{COMMON_EXITS, MANUAL_PAGES, ManualPage, command_with_manual};
 
 use crate::permissions::{
     controlled, crashed, diverged, fleet, hangs, led_by_another, operated, replicating, scaled_in,
     without_node,
 };
-use crate::support::program::{Run, run_quickly, start};
-use crate::support::server::{Answer, Server};
-use crate::support::world::client::Reply;
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::program::{RunOutput, run_quickly, start_plugin};
+use crate::support::server::{FakeApiServer, FakeResponse};
+use crate::support::world::client::SqlReply;
+use crate::support::world::{SharedWorld, SimCluster, World};
 use crate::{backup_schedule, screens};
 
 /// The simulated cluster of an example, and what was done before.
 struct Scene {
     line: &'static str,
-    world: fn() -> Shared,
+    world: fn() -> SharedWorld,
     before: &'static [&'static str],
 }
 
-const fn scene(line: &'static str, world: fn() -> Shared) -> Scene {
+const fn scene(line: &'static str, world: fn() -> SharedWorld) -> Scene {
     Scene {
         line,
         world,
@@ -37,7 +37,7 @@ const fn scene(line: &'static str, world: fn() -> Shared) -> Scene {
 const fn after(
     before: &'static [&'static str],
     line: &'static str,
-    world: fn() -> Shared,
+    world: fn() -> SharedWorld,
 ) -> Scene {
     Scene {
         line,
@@ -52,7 +52,8 @@ const SCHEDULE: &str = "backup schedule db --cron @daily --to pvc/nightly --size
 /// Its command is killed in the middle.
 const KILLED: &str = "killed: stop db";
 
-/// Examples that are not here are shown without output: they print a script, change this machine, or stop another command.
+/// Examples that are not here are shown without output: they print a script, change this machine,
+/// or stop another command.
 const SCENES: &[Scene] = &[
     scene("status -A", screens::fleet),
     scene("status db", screens::hung_member),
@@ -175,11 +176,11 @@ const SCENES: &[Scene] = &[
     scene("version --client", fleet),
 ];
 
-fn answering() -> Shared {
-    let world = World::with([Cluster::replication("shop", "db", 3)]);
-    world.lock().reply(
+fn answering() -> SharedWorld {
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
+    world.lock().set_reply(
         "SELECT COUNT(*) FROM shop.orders",
-        Reply::rows(&["COUNT(*)"], &[&[Some("48210")]]),
+        SqlReply::rows(&["COUNT(*)"], &[&[Some("48210")]]),
     );
     world
 }
@@ -217,7 +218,7 @@ fn typed(whole: &Command, line: &str) -> String {
     }
 }
 
-async fn run(whole: &Command, world: &Shared, line: &str, folder: &Path) -> Run {
+async fn run(whole: &Command, world: &SharedWorld, line: &str, folder: &Path) -> RunOutput {
     let in_folder = |word: String| {
         if word.ends_with(".sql") {
             folder.join(word).display().to_string()
@@ -233,20 +234,21 @@ async fn run(whole: &Command, world: &Shared, line: &str, folder: &Path) -> Run 
         .map(in_folder)
         .collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let (world, changes) = (world.clone(), AtomicUsize::new(0));
-    let server = Server::start(move |request| {
+    let world = world.clone();
+    let changes = AtomicUsize::new(0);
+    let server = FakeApiServer::start(move |request| {
         let is_change = request.method == "PATCH" && !request.path.contains("dryRun");
         let changed = changes.fetch_add(usize::from(is_change), Ordering::Relaxed);
         if killed && changed > 3 {
-            Answer::error(401, "Unauthorized")
+            FakeResponse::error(401, "Unauthorized")
         } else {
-            world.answer(request)
+            world.respond(request)
         }
     })
     .await;
     // The second check of these comes after eight seconds.
     if ["wait", "can-stop", "pvc"].contains(&args[0]) {
-        start(&server, &args, false).end().await
+        start_plugin(&server, &args, false).wait_for_exit().await
     } else {
         run_quickly(&server, &args).await
     }
@@ -257,7 +259,8 @@ async fn shown(whole: &Command, does: &str, line: &str) -> String {
     let Some(scene) = SCENES.iter().find(|scene| scene.line == line) else {
         return format!("# {does}\n$ kubectl mariadb {line}\n");
     };
-    let (world, folder) = ((scene.world)(), tempfile::tempdir().unwrap());
+    let world = (scene.world)();
+    let folder = tempfile::tempdir().unwrap();
     for line in scene.before {
         run(whole, &world, line, folder.path()).await;
     }
@@ -269,10 +272,10 @@ async fn shown(whole: &Command, does: &str, line: &str) -> String {
     );
     let text = text.replace(&format!("{}/", folder.path().display()), "");
     let text: Vec<&str> = text.lines().map(str::trim_end).collect();
-    let exit = if run.exit == 0 {
+    let exit = if run.exit_code == 0 {
         String::new()
     } else {
-        format!("(exit code {})\n", run.exit)
+        format!("(exit code {})\n", run.exit_code)
     };
     format!(
         "# {does}\n$ kubectl mariadb {}\n{}\n{exit}",
@@ -326,9 +329,9 @@ async fn section(whole: &Command, page: &ManualPage) -> String {
     for (does, line) in page.examples {
         write!(text, "\n```\n{}```\n", shown(whole, does, line).await).unwrap();
     }
-    let mut codes: Vec<u8> = ALWAYS
+    let mut codes: Vec<u8> = COMMON_EXITS
         .iter()
-        .chain(page.exits)
+        .chain(page.exit_codes)
         .map(|exit| exit.code())
         .collect();
     codes.sort_unstable();
@@ -358,11 +361,11 @@ The examples were run against a simulated cluster. The progress of each step is 
 
 #[tokio::test]
 async fn the_page_shows_what_the_commands_print() {
-    let mut whole = manual::command(100);
+    let mut whole = command_with_manual(100);
     whole.build();
     let mut text = String::from(HEAD);
     text.push_str("| command | what it does |\n|---|---|\n");
-    for page in manual::PAGES {
+    for page in MANUAL_PAGES {
         let about = command_of(&whole, &words(page.command))
             .get_about()
             .unwrap()
@@ -375,7 +378,7 @@ async fn the_page_shows_what_the_commands_print() {
         )
         .unwrap();
     }
-    let sections = stream::iter(manual::PAGES)
+    let sections = stream::iter(MANUAL_PAGES)
         .map(|page| section(&whole, page))
         .buffered(8)
         .collect::<Vec<_>>()

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use kubectl_mariadb::api::objects::{
-    ByNamespace, Pods, Scope, get_nodes, get_stateful_set, is_about, list_claims,
-    list_endpoint_slices, list_events, list_nodes, list_pods, list_services, list_stateful_sets,
+use kubectl_mariadb::failure::FailureKind;
+use kubectl_mariadb::internal::api::{
+    ByNamespace, NamespaceScope, PodFilter, get_nodes, get_stateful_set, is_event_about_set,
+    list_claims, list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
+    list_stateful_sets,
 };
-use kubectl_mariadb::failure::Kind;
-use kubectl_mariadb::model::fact::Fact;
-use kubectl_mariadb::model::kubernetes::{
-    ContainerEnd, ContainerState, NodeReady, Pod, PodManagement, StatefulSet, UpdateStrategy,
-    VolumeSource,
+use kubectl_mariadb::internal::model::{
+    ContainerState, ContainerTermination, Fact, NodeReady, Ordinal, Pod, PodManagement,
+    StatefulSet, UpdateStrategy, VolumeSource,
 };
-use kubectl_mariadb::model::names::Ordinal;
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Server};
+use crate::support::{FakeApiServer, FakeResponse};
 
-const SHOP: Scope<'_> = Scope::Namespace("shop");
+const SHOP: NamespaceScope<'_> = NamespaceScope::Namespace("shop");
 
 fn documents(name: &str) -> Vec<Value> {
     let path = format!(
@@ -27,16 +26,16 @@ fn documents(name: &str) -> Vec<Value> {
     serde_saphyr::from_multiple(&std::fs::read_to_string(path).unwrap()).unwrap()
 }
 
-fn list(items: impl IntoIterator<Item = Value>) -> Answer {
-    Answer::Json(
+fn list(items: impl IntoIterator<Item = Value>) -> FakeResponse {
+    FakeResponse::Json(
         json!({ "kind": "List", "metadata": {}, "items": items.into_iter().collect::<Vec<_>>() }),
     )
 }
 
 /// A server that answers every list with these objects.
-async fn with(names: &[&str]) -> Server {
+async fn with(names: &[&str]) -> FakeApiServer {
     let items: Vec<Value> = names.iter().flat_map(|name| documents(name)).collect();
-    Server::start(move |_| list(items.clone())).await
+    FakeApiServer::start(move |_| list(items.clone())).await
 }
 
 fn known<T: std::fmt::Debug>(fact: Fact<ByNamespace<T>>, namespace: &str) -> Vec<T> {
@@ -48,7 +47,7 @@ fn known<T: std::fmt::Debug>(fact: Fact<ByNamespace<T>>, namespace: &str) -> Vec
 
 async fn sets(fixture: &str) -> BTreeMap<String, StatefulSet> {
     let server = with(&[fixture]).await;
-    let found = list_stateful_sets(&server.api().await, Scope::AllNamespaces, None)
+    let found = list_stateful_sets(&server.connect().await, NamespaceScope::AllNamespaces, None)
         .await
         .unwrap();
     found
@@ -66,7 +65,7 @@ async fn sets_that_run_mariadb_are_recognised() {
     );
     let containers: Vec<&str> = sets
         .values()
-        .map(|set| set.layout.container.as_str())
+        .map(|set| set.layout.server_container.as_str())
         .collect();
     assert_eq!(containers, ["mariadb-galera", "db", "server", "app"]);
 }
@@ -78,7 +77,7 @@ async fn a_set_is_read_with_its_defaults() {
     assert_eq!(
         (
             plain.replicas,
-            plain.start,
+            plain.start_ordinal,
             plain.generation,
             plain.observed_generation
         ),
@@ -105,7 +104,7 @@ async fn a_set_is_read_with_its_defaults() {
     assert_eq!(
         (
             forgotten.replicas,
-            forgotten.start,
+            forgotten.start_ordinal,
             forgotten.deletes_claims_when_scaled
         ),
         (1, 0, false)
@@ -170,7 +169,10 @@ async fn the_operators_sets_and_pods_are_understood() {
     for fixture in ["galera-statefulset", "replication-statefulset"] {
         let layout = sets(fixture).await.into_values().next().unwrap().layout;
         assert_eq!(
-            (layout.container.as_str(), layout.mounts[0].path.as_str()),
+            (
+                layout.server_container.as_str(),
+                layout.mounts[0].path.as_str()
+            ),
             ("mariadb", "/var/lib/mysql"),
             "{fixture}"
         );
@@ -179,13 +181,17 @@ async fn the_operators_sets_and_pods_are_understood() {
     }
     let set = sets("galera-statefulset").await.remove("gal").unwrap();
     let server = with(&["galera-pods", "job-pod"]).await;
-    let pods = list_pods(&server.api().await, Scope::Namespace("mg"), &Pods::OfAnySet)
-        .await
-        .unwrap();
+    let pods = list_pods(
+        &server.connect().await,
+        NamespaceScope::Namespace("mg"),
+        &PodFilter::AnyStatefulSet,
+    )
+    .await
+    .unwrap();
     let pods: BTreeMap<Ordinal, Pod> = pods
         .into_values()
         .flatten()
-        .filter_map(|pod| pod.of(&set))
+        .filter_map(|pod| pod.into_member_of(&set))
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
@@ -193,10 +199,10 @@ async fn the_operators_sets_and_pods_are_understood() {
     );
     let pod = &pods[&Ordinal(0)];
     assert_eq!(
-        (pod.phase.as_str(), pod.ready, pod.node.as_deref()),
+        (pod.phase.as_str(), pod.is_ready, pod.node.as_deref()),
         ("Running", true, Some("n3"))
     );
-    assert_eq!(pod.claims, ["storage-gal-0", "galera-gal-0"]);
+    assert_eq!(pod.claim_names, ["storage-gal-0", "galera-gal-0"]);
     assert_eq!(
         pod.containers
             .iter()
@@ -216,11 +222,11 @@ async fn the_operators_sets_and_pods_are_understood() {
 async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_out() {
     let set = sets("sets").await.remove("plain").unwrap();
     let server = with(&["states"]).await;
-    let api = server.api().await;
+    let api = server.connect().await;
     let found = list_pods(
         &api,
         SHOP,
-        &Pods::Ordinals {
+        &PodFilter::Ordinals {
             set: "plain",
             ordinals: 0..3,
         },
@@ -231,15 +237,15 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
     assert!(
         server
             .log()
-            .text()
+            .render()
             .contains("statefulset.kubernetes.io/pod-name in (plain-0,plain-1,plain-2)"),
         "{}",
-        server.log().text()
+        server.log().render()
     );
     let pods: BTreeMap<Ordinal, Pod> = found["shop"]
         .iter()
         .cloned()
-        .filter_map(|pod| pod.of(&set))
+        .filter_map(|pod| pod.into_member_of(&set))
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
@@ -247,28 +253,28 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
     );
 
     let crashing = &pods[&Ordinal(1)];
-    assert!(crashing.deletion.is_some() && !crashing.ready);
+    assert!(crashing.deletion_timestamp.is_some() && !crashing.is_ready);
     assert_eq!(
-        (crashing.ip.as_deref(), crashing.claims.as_slice()),
+        (crashing.ip.as_deref(), crashing.claim_names.as_slice()),
         (Some("10.0.0.7"), ["data-plain-1".to_owned()].as_slice())
     );
     assert_eq!(crashing.containers[0].state, ContainerState::Unreported);
     let database = &crashing.containers[1];
-    assert_eq!(database.restarts, 5);
+    assert_eq!(database.restart_count, 5);
     let waiting = ContainerState::Waiting {
         reason: "CrashLoopBackOff".into(),
         message: "back-off 2m40s".into(),
     };
     assert_eq!(database.state, waiting);
-    let at = Some("2026-01-02T03:50:00Z".parse().unwrap());
+    let finished_at = Some("2026-01-02T03:50:00Z".parse().unwrap());
     assert_eq!(
-        database.last_end,
-        Some(ContainerEnd {
+        database.last_termination,
+        Some(ContainerTermination {
             exit_code: 137,
             signal: Some(9),
             reason: "OOMKilled".into(),
-            started: None,
-            at
+            started_at: None,
+            finished_at
         })
     );
     assert!(
@@ -277,7 +283,7 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
 
     let pending = &pods[&Ordinal(2)];
     assert_eq!(
-        pending.unscheduled.as_deref(),
+        pending.unscheduled_reason.as_deref(),
         Some("Unschedulable: 0/3 nodes are available")
     );
     assert_eq!(
@@ -290,18 +296,16 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
 async fn claims_services_and_endpoints_are_read() {
     let claims = known(
         list_claims(
-            &with(&["galera-pvc"]).await.api().await,
-            Scope::AllNamespaces,
+            &with(&["galera-pvc"]).await.connect().await,
+            NamespaceScope::AllNamespaces,
         )
         .await,
         "mg",
     );
     assert_eq!(claims.len(), 6);
-    assert!(
-        claims.iter().all(|claim| claim.phase == "Bound"
-            && claim.volume.is_some()
-            && claim.deletion.is_none())
-    );
+    assert!(claims.iter().all(|claim| claim.phase == "Bound"
+        && claim.volume_name.is_some()
+        && claim.deletion_timestamp.is_none()));
     let storage = claims
         .iter()
         .find(|claim| claim.name == "galera-gal-0")
@@ -316,8 +320,8 @@ async fn claims_services_and_endpoints_are_read() {
 
     let services = known(
         list_services(
-            &with(&["galera-services"]).await.api().await,
-            Scope::AllNamespaces,
+            &with(&["galera-services"]).await.connect().await,
+            NamespaceScope::AllNamespaces,
         )
         .await,
         "mg",
@@ -326,18 +330,18 @@ async fn claims_services_and_endpoints_are_read() {
         .iter()
         .find(|service| service.name == "gal-internal")
         .unwrap();
-    assert!(internal.headless && internal.publishes_not_ready);
+    assert!(internal.is_headless && internal.publishes_not_ready_addresses);
     let primary = services
         .iter()
         .find(|service| service.name == "gal-primary")
         .unwrap();
-    assert!(!primary.headless);
+    assert!(!primary.is_headless);
     assert_eq!(services.len(), 4);
 
     let slices = known(
         list_endpoint_slices(
-            &with(&["galera-endpointslices"]).await.api().await,
-            Scope::AllNamespaces,
+            &with(&["galera-endpointslices"]).await.connect().await,
+            NamespaceScope::AllNamespaces,
         )
         .await,
         "mg",
@@ -353,7 +357,7 @@ async fn claims_services_and_endpoints_are_read() {
 
 #[tokio::test]
 async fn an_absent_ready_condition_of_an_endpoint_counts_as_ready() {
-    let server = Server::start(|_| {
+    let server = FakeApiServer::start(|_| {
         let endpoint = |name: &str, ready: Value| json!({ "targetRef": { "kind": "Pod", "name": name }, "conditions": { "ready": ready } });
         list([
             json!({ "metadata": { "namespace": "shop", "labels": { "kubernetes.io/service-name": "s" } },
@@ -364,7 +368,7 @@ async fn an_absent_ready_condition_of_an_endpoint_counts_as_ready() {
     })
     .await;
     let slices = known(
-        list_endpoint_slices(&server.api().await, SHOP).await,
+        list_endpoint_slices(&server.connect().await, SHOP).await,
         "shop",
     );
     assert_eq!(slices.len(), 2);
@@ -381,13 +385,13 @@ async fn nodes_are_ready_not_ready_or_unknown() {
             "status": { "conditions": [{ "type": "Ready", "status": status, "reason": "R", "message": "words",
                 "lastTransitionTime": "2026-01-02T03:04:05Z" }] } })
     };
-    let server = Server::start(move |request| match request.path.rsplit('/').next() {
+    let server = FakeApiServer::start(move |request| match request.path.rsplit('/').next() {
         Some("nodes") => list([node("a", "True"), node("b", "False"), node("c", "Unknown")]),
-        Some("b") => Answer::Json(node("b", "False")),
-        _ => Answer::error(404, "no such node"),
+        Some("b") => FakeResponse::Json(node("b", "False")),
+        _ => FakeResponse::error(404, "no such node"),
     })
     .await;
-    let api = server.api().await;
+    let api = server.connect().await;
     let Fact::Known(nodes) = list_nodes(&api).await else {
         panic!()
     };
@@ -403,8 +407,8 @@ async fn nodes_are_ready_not_ready_or_unknown() {
     );
     assert_eq!(
         (
-            nodes[0].cordoned,
-            nodes[1].cordoned,
+            nodes[0].is_cordoned,
+            nodes[1].is_cordoned,
             nodes[0].taints.as_slice()
         ),
         (true, false, ["k:NoExecute".to_owned()].as_slice())
@@ -428,10 +432,10 @@ async fn events_of_the_set_its_pods_and_claims_are_about_it() {
         json!({ "metadata": { "namespace": "shop" }, "involvedObject": { "kind": kind, "name": name }, "reason": "R", "message": "m",
             "type": "Warning", "count": 3, "lastTimestamp": last })
     };
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         // What is written everywhere all the time stays out; `Killing` comes in.
         let fields = request
-            .query("fieldSelector")
+            .query_param("fieldSelector")
             .unwrap_or_default()
             .to_owned();
         assert!(
@@ -454,10 +458,10 @@ async fn events_of_the_set_its_pods_and_claims_are_about_it() {
     })
     .await;
     let set = sets("sets").await.remove("plain").unwrap();
-    let events = known(list_events(&server.api().await, SHOP).await, "shop");
+    let events = known(list_events(&server.connect().await, SHOP).await, "shop");
     let about: Vec<&str> = events
         .iter()
-        .filter(|event| is_about(event, &set))
+        .filter(|event| is_event_about_set(event, &set))
         .map(|event| event.object.as_str())
         .collect();
     assert_eq!(
@@ -475,44 +479,46 @@ async fn events_of_the_set_its_pods_and_claims_are_about_it() {
 async fn long_lists_come_in_pages_and_start_again_when_a_page_expires() {
     let set = documents("sets").remove(0);
     let expired = std::sync::atomic::AtomicBool::new(false);
-    let server = Server::start(move |request| {
-        assert_eq!(request.query("limit"), Some("500"));
-        match request.query("continue") {
-            None => Answer::Json(json!({ "metadata": { "continue": "second" }, "items": [set] })),
+    let server = FakeApiServer::start(move |request| {
+        assert_eq!(request.query_param("limit"), Some("500"));
+        match request.query_param("continue") {
+            None => {
+                FakeResponse::Json(json!({ "metadata": { "continue": "second" }, "items": [set] }))
+            }
             Some("second") if !expired.swap(true, std::sync::atomic::Ordering::SeqCst) => {
-                Answer::error(410, "too old")
+                FakeResponse::error(410, "too old")
             }
             Some("second") => {
-                Answer::Json(json!({ "metadata": { "continue": "" }, "items": [set] }))
+                FakeResponse::Json(json!({ "metadata": { "continue": "" }, "items": [set] }))
             }
             other => panic!("{other:?}"),
         }
     })
     .await;
-    let sets = list_stateful_sets(&server.api().await, SHOP, Some("app=g"))
+    let sets = list_stateful_sets(&server.connect().await, SHOP, Some("app=g"))
         .await
         .unwrap();
     assert_eq!((sets.len(), server.log().len()), (2, 4));
     assert!(
-        server.log().text().contains("labelSelector=app=g"),
+        server.log().render().contains("labelSelector=app=g"),
         "{}",
-        server.log().text()
+        server.log().render()
     );
 }
 
 #[tokio::test]
 async fn a_set_by_name_is_found_missing_or_something_else() {
-    let server = Server::start(|request| match request.path.as_str() {
+    let server = FakeApiServer::start(|request| match request.path.as_str() {
         "/apis/apps/v1/namespaces/shop/statefulsets/plain" => {
-            Answer::Json(documents("sets").remove(0))
+            FakeResponse::Json(documents("sets").remove(0))
         }
         "/apis/apps/v1/namespaces/shop/statefulsets/cache" => {
-            Answer::Json(documents("sets").pop().unwrap())
+            FakeResponse::Json(documents("sets").pop().unwrap())
         }
-        _ => Answer::error(404, "statefulsets.apps not found"),
+        _ => FakeResponse::error(404, "statefulsets.apps not found"),
     })
     .await;
-    let api = server.api().await;
+    let api = server.connect().await;
     assert_eq!(
         get_stateful_set(&api, "shop", "plain").await.unwrap().name,
         "plain"
@@ -521,7 +527,7 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
     assert_eq!(
         (missing.kind, missing.message.as_str()),
         (
-            Kind::NotFound,
+            FailureKind::NotFound,
             "there is no StatefulSet nothing in namespace shop"
         )
     );
@@ -529,13 +535,13 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
     assert_eq!(
         (other.kind, other.message.as_str()),
         (
-            Kind::NotFound,
+            FailureKind::NotFound,
             "the StatefulSet cache in namespace shop does not run MariaDB"
         )
     );
     let odd = get_stateful_set(&api, "shop", "../secrets/x")
         .await
         .unwrap_err();
-    assert_eq!(odd.kind, Kind::Usage);
+    assert_eq!(odd.kind, FailureKind::Usage);
     assert_eq!(server.log().len(), 3);
 }

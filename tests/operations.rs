@@ -1,13 +1,14 @@
-//! Whole operations, in this process against the model world: stop, start, death of the plugin in the middle, resume, abort.
+//! Whole operations, in this process against the model world: stop, start, death of the plugin in
+//! the middle, resume, abort.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kubectl_mariadb::process::Pace;
 
-use crate::support::program::{QUICK, Run, run_at, run_quickly};
-use crate::support::server::{Answer, Request, Server};
-use crate::support::world::{Cluster, Engine, Shared, World};
+use crate::support::program::{QUICK_PACE, RunOutput, run_at_pace, run_quickly};
+use crate::support::server::{FakeApiServer, FakeResponse, Request};
+use crate::support::world::{ClusterEngine, SharedWorld, SimCluster, World};
 
 mod cuts;
 mod failover;
@@ -44,8 +45,8 @@ const START: &[&str] = &["start", "db", "-y"];
 const RESUME: &[&str] = &["operation", "resume", "db", "-y"];
 const ABORT: &[&str] = &["operation", "abort", "db", "-y"];
 
-fn cluster(ordered: bool) -> Cluster {
-    Cluster::galera("shop", "db", 3).controlled(ordered)
+fn cluster(ordered: bool) -> SimCluster {
+    SimCluster::galera("shop", "db", 3).with_controller(ordered)
 }
 
 /// What happens to one request on its way.
@@ -103,7 +104,7 @@ impl Fates {
 
 impl Counted {
     fn fate_of(&mut self, request: &Request) -> Option<Fate> {
-        let change = request.method != "GET" && request.query("dryRun").is_none();
+        let change = request.method != "GET" && request.query_param("dryRun").is_none();
         let counts = match self.of {
             Of::Changes => change,
             Of::Execs => request.path.ends_with("/exec"),
@@ -120,72 +121,74 @@ impl Counted {
     }
 }
 
-/// The world behind an API server. Checks after each request that there is at most one primary component, and that no volume is
-/// deleted.
-async fn serve(world: &Shared, fates: &Fates) -> Server {
-    let (world, fates) = (world.clone(), fates.clone());
-    Server::start(move |request| {
+/// The world behind an API server. Checks after each request that there is at most one primary
+/// component, and that no volume is deleted.
+async fn serve(world: &SharedWorld, fates: &Fates) -> FakeApiServer {
+    let world = world.clone();
+    let fates = fates.clone();
+    FakeApiServer::start(move |request| {
         let mut counted = fates.0.lock().unwrap();
         if counted.dead {
-            return Answer::error(401, "Unauthorized");
+            return FakeResponse::error(401, "Unauthorized");
         }
         let fate = counted.fate_of(request);
         if matches!(fate, Some(Fate::Never | Fate::Away)) {
-            return Answer::Cut("");
+            return FakeResponse::Truncated("");
         }
-        let answer = world.answer(request);
+        let answer = world.respond(request);
         watch(&world);
         match fate {
             Some(Fate::Dies) => {
                 counted.dead = true;
-                Answer::error(401, "Unauthorized")
+                FakeResponse::error(401, "Unauthorized")
             }
-            Some(Fate::Lost) => Answer::Cut(""),
+            Some(Fate::Lost) => FakeResponse::Truncated(""),
             _ => answer,
         }
     })
     .await
 }
 
-fn watch(world: &Shared) {
+fn watch(world: &SharedWorld) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    if let Engine::Gtid(_) = cluster.engine {
+    if let ClusterEngine::Gtid(_) = cluster.engine {
         let ordinals: Vec<u32> = cluster.members.keys().copied().collect();
         let replication = cluster.as_replication();
         let writable = |ordinal: &&u32| {
-            replication.runs(**ordinal) && !replication.server(**ordinal).read_only
+            replication.is_running(**ordinal) && !replication.server(**ordinal).read_only
         };
         let writable = ordinals.iter().filter(writable).count();
         assert!(
-            writable <= 1 || cluster.seeding.open,
+            writable <= 1 || cluster.seeding.starts_writable,
             "two servers take writes"
         );
-    } else if cluster.controller.stray.is_none() {
+    } else if cluster.controller.stray_bootstrapper.is_none() {
         assert!(
-            cluster.as_galera().primaries().len() <= 1,
+            cluster.as_galera().primary_components().len() <= 1,
             "two primary components"
         );
     }
-    let kept = cluster.controller.prunes || cluster.members.values().all(|member| member.has_claim);
+    let kept = cluster.controller.allows_claim_deletion
+        || cluster.members.values().all(|member| member.has_claim);
     assert!(kept, "a volume was deleted");
 }
 
 /// The state of the set: replicas, start, whether it deletes volumes, the members that are Primary.
 type Standing = (u32, u32, bool, Vec<Vec<u32>>);
 
-fn standing(world: &Shared) -> Standing {
+fn standing(world: &SharedWorld) -> Standing {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     let primaries = cluster
         .as_galera()
-        .primaries()
+        .primary_components()
         .into_iter()
         .map(|members| members.into_iter().collect())
         .collect();
     (
         cluster.replicas,
-        cluster.controller.start,
+        cluster.controller.first_ordinal,
         cluster.controller.deletes_claims,
         primaries,
     )
@@ -199,11 +202,11 @@ fn down() -> Standing {
     (0, 0, false, vec![])
 }
 
-fn unfinished(world: &Shared) -> bool {
+fn unfinished(world: &SharedWorld) -> bool {
     !world
         .lock()
         .config_maps
-        .kept("kubectl-mariadb.db", "current")
+        .json_value("kubectl-mariadb.db", "current")
         .is_null()
 }
 
@@ -217,17 +220,21 @@ pub fn without_waits(text: &str) -> String {
     text.lines().filter(says).collect::<Vec<_>>().join("\n")
 }
 
-async fn played(server: &Server, args: &[&str], exit: u8) -> Run {
+async fn played(server: &FakeApiServer, args: &[&str], exit: u8) -> RunOutput {
     let run = run_quickly(server, args).await;
-    assert_eq!(run.exit, exit, "{args:?}\n{}{}", run.stdout, run.stderr);
+    assert_eq!(
+        run.exit_code, exit,
+        "{args:?}\n{}{}",
+        run.stdout, run.stderr
+    );
     run
 }
 
 /// A cluster that was stopped.
-async fn stopped(ordered: bool, deletes: bool) -> Shared {
+async fn stopped(ordered: bool, deletes: bool) -> SharedWorld {
     let mut cluster = cluster(ordered);
     cluster.controller.deletes_claims = deletes;
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
     played(&server, STOP, 0).await;
     world
@@ -243,25 +250,25 @@ async fn a_cluster_stops_and_starts_again() {
             "ordered {ordered}, deletes {deletes}"
         );
         assert!(!unfinished(&world));
-        let position = world.lock().cluster("db").as_galera().position(0);
+        let position = world.lock().cluster("db").as_galera().recovered_position(0);
         let server = serve(&world, &Fates::default()).await;
         played(&server, START, 0).await;
         assert_eq!(standing(&world), runs(deletes));
         assert!(!unfinished(&world));
         assert!(
-            world.lock().cluster("db").bootstrap_node().is_none(),
+            world.lock().cluster("db").bootstrap_pod().is_none(),
             "the bootstrap pod still exists"
         );
         assert!(
             world
                 .lock()
                 .config_maps
-                .kept("kubectl-mariadb.db", "stopped")
+                .json_value("kubectl-mariadb.db", "stopped")
                 .is_null()
         );
         let history = |position: &str| position.split(':').next().unwrap().to_owned();
         assert_eq!(
-            history(&world.lock().cluster("db").as_galera().position(2)),
+            history(&world.lock().cluster("db").as_galera().recovered_position(2)),
             history(&position)
         );
     }
@@ -270,7 +277,7 @@ async fn a_cluster_stops_and_starts_again() {
 /// `--show-requests` prints every change that is sent, dry runs included.
 #[tokio::test]
 async fn every_request_that_changes_something_can_be_shown() {
-    let world = World::with([cluster(false)]);
+    let world = World::with_clusters([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
     let quiet = played(&server, &["stop", "db", "--dry-run=server"], 0).await;
     assert!(!quiet.stderr.contains("PATCH "), "{}", quiet.stderr);
@@ -308,10 +315,10 @@ async fn every_request_that_changes_something_can_be_shown() {
 
 #[tokio::test]
 async fn two_at_once_do_not_take_each_others_steps() {
-    let world = World::with([cluster(false)]);
+    let world = World::with_clusters([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
     let (one, other) = tokio::join!(run_quickly(&server, STOP), run_quickly(&server, STOP));
-    let mut exits = [one.exit, other.exit];
+    let mut exits = [one.exit_code, other.exit_code];
     exits.sort_unstable();
     assert_eq!(
         exits,
@@ -338,22 +345,22 @@ async fn until(holds: impl Fn() -> bool) {
 }
 
 /// The plugin that stops the cluster, with heartbeats.
-fn beating(server: &Server) -> impl Future<Output = Run> {
-    run_at(
+fn beating(server: &FakeApiServer) -> impl Future<Output = RunOutput> {
+    run_at_pace(
         server,
         STOP,
         Pace {
             beat: Duration::from_millis(20),
             patience: Duration::from_secs(60),
-            ..QUICK
+            ..QUICK_PACE
         },
     )
 }
 
 #[tokio::test]
 async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
-    let world = World::with([cluster(false)]);
-    world.lock().cluster("db").controller.idle = true;
+    let world = World::with_clusters([cluster(false)]);
+    world.lock().cluster("db").controller.is_down = true;
     let server = serve(&world, &Fates::default()).await;
     let other = async {
         until(|| standing(&world).0 != 3).await;
@@ -365,10 +372,10 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
             "{}",
             asked.stdout
         );
-        world.lock().cluster("db").controller.idle = false;
+        world.lock().cluster("db").controller.is_down = false;
     };
     let (first, ()) = tokio::join!(beating(&server), other);
-    assert_eq!(first.exit, 130, "{}{}", first.stdout, first.stderr);
+    assert_eq!(first.exit_code, 130, "{}{}", first.stdout, first.stderr);
     assert!(
         first
             .stderr

@@ -1,25 +1,25 @@
-//! Objects of a real mariadb-operator in trouble, through real requests, into findings. No server is queried: the findings come
-//! from the objects alone.
+//! Objects of a real mariadb-operator in trouble, through real requests, into findings. No server
+//! is queried: the findings come from the objects alone.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kubectl_mariadb::decide::verdict;
-use kubectl_mariadb::model::names::Target;
-use kubectl_mariadb::observe::{self, Depth};
+use kubectl_mariadb::internal::decide::compute_verdict;
+use kubectl_mariadb::internal::model::Target;
+use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster};
 use kubectl_mariadb::process::Clock;
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Server};
+use crate::support::{FakeApiServer, FakeResponse};
 
 /// A server with the objects of `tests/fixtures/operator/NAME.yaml`.
-async fn recorded(name: &str) -> (Server, Target) {
+async fn recorded(name: &str) -> (FakeApiServer, Target) {
     changed(name, |_| ()).await
 }
 
 /// The same with another `MariaDB` object.
-async fn changed(name: &str, change: impl FnOnce(&mut Value)) -> (Server, Target) {
+async fn changed(name: &str, change: impl FnOnce(&mut Value)) -> (FakeApiServer, Target) {
     let path = format!(
         "{}/tests/fixtures/operator/{name}.yaml",
         env!("CARGO_MANIFEST_DIR")
@@ -36,7 +36,7 @@ async fn changed(name: &str, change: impl FnOnce(&mut Value)) -> (Server, Target
         namespace: text(&cluster["metadata"]["namespace"]),
         name: text(&cluster["metadata"]["name"]),
     };
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         let parts: Vec<&str> = request
             .path
             .split('/')
@@ -53,15 +53,15 @@ async fn changed(name: &str, change: impl FnOnce(&mut Value)) -> (Server, Target
                 .collect::<Vec<_>>()
         };
         match parts.as_slice() {
-            [kind] => Answer::Json(json!({ "metadata": {}, "items": of_kind(kind) })),
+            [kind] => FakeResponse::Json(json!({ "metadata": {}, "items": of_kind(kind) })),
             [kind, name] => match of_kind(kind)
                 .into_iter()
                 .find(|document| document["metadata"]["name"] == *name)
             {
-                Some(document) => Answer::Json(document),
-                None => Answer::error(404, "not found"),
+                Some(document) => FakeResponse::Json(document),
+                None => FakeResponse::error(404, "not found"),
             },
-            _ => Answer::error(404, "not found"),
+            _ => FakeResponse::error(404, "not found"),
         }
     })
     .await;
@@ -73,17 +73,17 @@ async fn codes(name: &str, time: &str) -> BTreeSet<&'static str> {
     codes_of(recorded(name).await, time).await
 }
 
-async fn codes_of((server, target): (Server, Target), time: &str) -> BTreeSet<&'static str> {
+async fn codes_of((server, target): (FakeApiServer, Target), time: &str) -> BTreeSet<&'static str> {
     let taken: Timestamp = format!("2026-11-20T{time}Z").parse().unwrap();
-    let depth = Depth {
-        exec: false,
+    let depth = ObserveOptions {
+        should_exec: false,
         pod_timeout: Duration::from_secs(2),
         clock: Clock::Fixed(taken),
     };
-    let seen = observe::cluster(&server.api().await, &target, depth)
+    let snapshot = observe_cluster(&server.connect().await, &target, depth)
         .await
         .unwrap();
-    let findings = verdict(&seen).findings;
+    let findings = compute_verdict(&snapshot).findings;
     let about_managers = findings
         .iter()
         .map(|finding| finding.rule.code)
@@ -98,20 +98,24 @@ async fn what_a_new_replica_is_copied_from_is_read() {
         ("galera-ready", None, false),
     ] {
         let (server, target) = recorded(name).await;
-        let depth = Depth {
-            exec: false,
+        let depth = ObserveOptions {
+            should_exec: false,
             pod_timeout: Duration::from_secs(2),
             clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
         };
-        let seen = observe::cluster(&server.api().await, &target, depth)
+        let snapshot = observe_cluster(&server.connect().await, &target, depth)
             .await
             .unwrap();
-        let view = seen.objects.manager.view().unwrap();
-        assert_eq!(view.spec.seeds_from.as_deref(), from, "{name}");
+        let view = snapshot.objects.manager.operator_view().unwrap();
+        assert_eq!(
+            view.spec.replica_bootstrap_backup.as_deref(),
+            from,
+            "{name}"
+        );
         assert_eq!(
             (
                 view.status.scale_out_from.is_some(),
-                view.status.denies("ScaledOut")
+                view.status.is_condition_false("ScaledOut")
             ),
             (scales, scales),
             "{name}"

@@ -1,5 +1,6 @@
-//! `docs/rbac.md`: the requests of each command, and the permissions that it requires. The page is measured: each command runs
-//! once to record its requests, and once more without each of these permissions.
+//! `docs/rbac.md`: the requests of each command, and the permissions that it requires. The page is
+//! measured: each command runs once to record its requests, and once more without each of these
+//! permissions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -10,24 +11,28 @@ use futures::stream::{self, StreamExt as _};
 use serde_json::json;
 
 use crate::backup_schedule;
-use crate::support::cuts::is_exhaustive;
+use crate::support::interruptions::is_exhaustive;
 use crate::support::permission::Permission;
-use crate::support::program::{run_quickly, start};
-use crate::support::server::{Answer, Server};
-use crate::support::world::client::Reply;
-use crate::support::world::{Cluster, Pod, Shared, Sql, World};
+use crate::support::program::{run_quickly, start_plugin};
+use crate::support::server::{FakeApiServer, FakeResponse};
+use crate::support::world::client::SqlReply;
+use crate::support::world::{PodState, SharedWorld, SimCluster, SqlBehavior, World};
 
 /// A command, and the arguments with which its permissions are recorded.
 struct Command {
     name: &'static str,
     args: &'static [&'static str],
-    world: fn() -> Shared,
+    world: fn() -> SharedWorld,
     /// Commands that run before it, if any.
     first: &'static [&'static str],
 }
 
 impl Command {
-    const fn new(name: &'static str, args: &'static [&'static str], world: fn() -> Shared) -> Self {
+    const fn new(
+        name: &'static str,
+        args: &'static [&'static str],
+        world: fn() -> SharedWorld,
+    ) -> Self {
         Self {
             name,
             args,
@@ -64,29 +69,29 @@ impl Command {
     }
 }
 
-fn failing_storage() -> Shared {
+fn failing_storage() -> SharedWorld {
     let world = replicating();
     world.lock().backups.snapshot_error = Some("quota exceeded");
     world
 }
 
-fn galera() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3)])
+fn galera() -> SharedWorld {
+    World::with_clusters([SimCluster::galera("shop", "db", 3)])
 }
 
-pub fn controlled() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3).controlled(false)])
+pub fn controlled() -> SharedWorld {
+    World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(false)])
 }
 
 /// Two members, and the volume of a third.
-fn with_volume_left() -> Shared {
+fn with_volume_left() -> SharedWorld {
     let world = controlled();
     world.lock().cluster("db").scale(2);
     world
 }
 
 /// Every server was killed, and none restarts by itself.
-pub fn crashed() -> Shared {
+pub fn crashed() -> SharedWorld {
     let world = controlled();
     world.lock().cluster("db").as_galera().kill(&[0, 1, 2]);
     (0..3).for_each(|ordinal| world.lock().cluster("db").crash_loop(ordinal));
@@ -94,19 +99,19 @@ pub fn crashed() -> Shared {
 }
 
 /// One member is crash-looping, beside the others.
-fn crashes() -> Shared {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
+fn crashes() -> SharedWorld {
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").crash_loop(2);
     world
 }
 
 /// The node with the volume of one member is gone.
-pub fn without_node() -> Shared {
+pub fn without_node() -> SharedWorld {
     let world = controlled();
     let mut locked = world.lock();
     let cluster = locked.cluster("db");
     cluster.as_galera().kill(&[2]);
-    cluster.member(2).pod = Pod::Pending("0/2 nodes are available");
+    cluster.member(2).pod = PodState::Pending("0/2 nodes are available");
     cluster.member(2).claim_node = Some("n3");
     locked.nodes.remove("n3");
     drop(locked);
@@ -114,92 +119,92 @@ pub fn without_node() -> Shared {
 }
 
 /// Three servers that replicate, with volumes larger than the template says.
-pub fn replicating() -> Shared {
-    let mut cluster = Cluster::replication("shop", "db", 3).controlled(false);
+pub fn replicating() -> SharedWorld {
+    let mut cluster = SimCluster::replication("shop", "db", 3).with_controller(false);
     for ordinal in 0..3 {
         cluster.volumes.sizes.insert(ordinal, (2, 2));
     }
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
 /// A client has written to the replica db-2.
-pub fn diverged() -> Shared {
+pub fn diverged() -> SharedWorld {
     let world = replicating();
     world.lock().cluster("db").as_replication().write(2, 1);
     world
 }
 
 /// Three servers whose primary is not the pod that is replaced last.
-pub fn led_by_another() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3)
-        .led_by(1)
-        .controlled(false)])
+pub fn led_by_another() -> SharedWorld {
+    World::with_clusters([SimCluster::replication("shop", "db", 3)
+        .with_primary(1)
+        .with_controller(false)])
 }
 
 /// The server of the primary does not respond.
-pub fn hangs() -> Shared {
+pub fn hangs() -> SharedWorld {
     let world = led_by_another();
-    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
+    world.lock().cluster("db").member(1).sql = SqlBehavior::Unresponsive;
     world
 }
 
 /// A scale-in has left two volumes: before the second deletion the journal is there already.
-pub fn scaled_in() -> Shared {
-    let mut cluster = Cluster::galera("shop", "db", 5).controlled(false);
+pub fn scaled_in() -> SharedWorld {
+    let mut cluster = SimCluster::galera("shop", "db", 5).with_controller(false);
     cluster.scale(3);
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
-pub fn operated() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3)
-        .controlled(false)
-        .operated()])
+pub fn operated() -> SharedWorld {
+    World::with_clusters([SimCluster::galera("shop", "db", 3)
+        .with_controller(false)
+        .with_active_operator()])
 }
 
-fn seeding() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3)
-        .controlled(false)
-        .seeding()])
+fn seeding() -> SharedWorld {
+    World::with_clusters([SimCluster::replication("shop", "db", 3)
+        .with_controller(false)
+        .with_seeding_operator()])
 }
 
-fn managed() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3).managed()])
+fn managed() -> SharedWorld {
+    World::with_clusters([SimCluster::galera("shop", "db", 3).with_passive_operator()])
 }
 
-fn replication() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3)])
+fn replication() -> SharedWorld {
+    World::with_clusters([SimCluster::replication("shop", "db", 3)])
 }
 
-fn with_secret() -> Shared {
+fn with_secret() -> SharedWorld {
     let world = galera();
     let secret = json!({ "metadata": { "name": "db-root", "namespace": "shop" }, "data": { "password": "c2VjcmV0" } });
     world.lock().secrets = vec![secret];
     world
 }
 
-pub fn fleet() -> Shared {
-    World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::replication("shop", "users", 3).managed(),
+pub fn fleet() -> SharedWorld {
+    World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::replication("shop", "users", 3).with_passive_operator(),
     ])
 }
 
 /// A server that answers the statement below.
-fn answering() -> Shared {
-    let world = World::with([Cluster::replication("shop", "db", 3)]);
+fn answering() -> SharedWorld {
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
     world
         .lock()
-        .reply("SELECT 1", Reply::rows(&["1"], &[&[Some("1")]]));
+        .set_reply("SELECT 1", SqlReply::rows(&["1"], &[&[Some("1")]]));
     world
 }
 
 /// Nothing runs, and no position is saved.
-fn killed() -> Shared {
-    let mut cluster = Cluster::galera("shop", "db", 3);
+fn killed() -> SharedWorld {
+    let mut cluster = SimCluster::galera("shop", "db", 3);
     cluster.as_galera().kill(&[0, 1, 2]);
     cluster.replicas = 0;
-    (0..3).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
-    World::with([cluster])
+    (0..3).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
+    World::with_clusters([cluster])
 }
 
 const STOP: &[&str] = &["stop", "db", "--yes"];
@@ -491,8 +496,8 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 /// Commands that show what they can, whatever permission is missing.
 const NEEDS_NOTHING: [&str; 2] = ["version", "completion"];
 
-/// More than a reader should have, for the little that it gives: every Secret (a user who names one grants that one), every
-/// Deployment of every namespace.
+/// More than a reader should have, for the little that it gives: every Secret (a user who names one
+/// grants that one), every Deployment of every namespace.
 const NOT_GRANTED: [&str; 2] = ["secrets", "deployments"];
 
 /// The permissions on the backup objects of mariadb-operator. The simulated cluster does not run
@@ -508,19 +513,22 @@ fn operator_backup_permissions() -> BTreeSet<Permission> {
             group: "k8s.mariadb.com".to_owned(),
             resource: resource.to_owned(),
             verb,
-            namespaced: true,
+            is_namespaced: true,
         })
     };
     resources.into_iter().flat_map(on_resource).collect()
 }
 
-/// Runs a command with `denied` refused; returns its exit code and the permissions that its requests need.
+/// Runs a command with `denied` refused; returns its exit code and the permissions that its
+/// requests need.
 async fn permissions_of(
     command: &Command,
     denied: Option<&Permission>,
 ) -> (u8, BTreeSet<Permission>) {
     let asked = Arc::new(Mutex::new(BTreeSet::new()));
-    let (world, denied, log) = ((command.world)(), denied.cloned(), Arc::clone(&asked));
+    let world = (command.world)();
+    let denied = denied.cloned();
+    let log = Arc::clone(&asked);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup").display().to_string();
     let own = |args: &[&'static str]| -> Vec<String> {
@@ -538,7 +546,7 @@ async fn permissions_of(
         let first = own(command.first);
         let first: Vec<&str> = first.iter().map(String::as_str).collect();
         assert_eq!(
-            run_quickly(&world.serve().await, &first).await.exit,
+            run_quickly(&world.serve().await, &first).await.exit_code,
             0,
             "{first:?}"
         );
@@ -547,18 +555,18 @@ async fn permissions_of(
             drop(std::mem::take(&mut world.lock().config_maps));
         }
     }
-    let server = Server::start(move |request| {
-        let Some(permission) = Permission::of(request) else {
-            return world.answer(request);
+    let server = FakeApiServer::start(move |request| {
+        let Some(permission) = Permission::required_for(request) else {
+            return world.respond(request);
         };
         log.lock().unwrap().insert(permission.clone());
         if Some(&permission) == denied.as_ref() {
-            return Answer::error(
+            return FakeResponse::error(
                 403,
                 format!("User \"someone\" cannot {}", permission.name()),
             );
         }
-        world.answer(request)
+        world.respond(request)
     })
     .await;
     let patient = [command.args, &["--pod-timeout=15s"]].concat();
@@ -569,9 +577,12 @@ async fn permissions_of(
     });
     let args: &[&str] = &args.iter().map(String::as_str).collect::<Vec<_>>();
     let exit = if command.is_operation() {
-        run_quickly(&server, args).await.exit
+        run_quickly(&server, args).await.exit_code
     } else {
-        start(&server, args, false).end().await.exit
+        start_plugin(&server, args, false)
+            .wait_for_exit()
+            .await
+            .exit_code
     };
     drop(server);
     let asked = asked.lock().unwrap().clone();
@@ -580,8 +591,8 @@ async fn permissions_of(
 
 /// The permissions of a command: whether it ends differently without each of them.
 ///
-/// An operation takes seconds for each permission. Its requests are recorded each time; which permissions it requires is taken
-/// from `page`, if its row has all of them, unless `EXHAUSTIVE=1`.
+/// An operation takes seconds for each permission. Its requests are recorded each time; which
+/// permissions it requires is taken from `page`, if its row has all of them, unless `EXHAUSTIVE=1`.
 async fn table(command: &Command, page: &str) -> BTreeMap<Permission, bool> {
     let (whole, asked) = permissions_of(command, None).await;
     let row = page
@@ -630,13 +641,13 @@ async fn the_page_has_the_measured_permissions() {
         );
         let in_all = |permission: &Permission| {
             permissions.contains_key(&Permission {
-                namespaced: false,
+                is_namespaced: false,
                 ..permission.clone()
             })
         };
         let named = |needed: bool| {
             let own = permissions.iter().filter(|(permission, is)| {
-                **is == needed && !(permission.namespaced && in_all(permission))
+                **is == needed && !(permission.is_namespaced && in_all(permission))
             });
             let names: Vec<String> = own
                 .map(|(permission, _)| format!("`{}`", place(permission)))
@@ -678,7 +689,7 @@ fn is_written_anew() -> bool {
 }
 
 fn place(permission: &Permission) -> String {
-    let cluster_wide = !permission.namespaced && !has_no_namespace(permission);
+    let cluster_wide = !permission.is_namespaced && !has_no_namespace(permission);
     format!(
         "{}{}",
         permission.name(),
@@ -698,8 +709,8 @@ fn has_no_namespace(permission: &Permission) -> bool {
     )
 }
 
-/// A Role for one namespace, one for commands that change something (safety.md), and a `ClusterRole` for what is in no
-/// namespace; each with its binding.
+/// A Role for one namespace, one for commands that change something (safety.md), and a
+/// `ClusterRole` for what is in no namespace; each with its binding.
 fn roles(all: &BTreeSet<Permission>) -> String {
     let is_change =
         |permission: &Permission| matches!(permission.verb, "create" | "delete" | "patch");

@@ -4,21 +4,22 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::program::{Run, run_quickly};
-use crate::support::server::Server;
-use crate::support::world::binary_logs::{Log, at};
-use crate::support::world::{Cluster, Shared, World};
+use crate::support::program::{RunOutput, run_quickly};
+use crate::support::server::FakeApiServer;
+use crate::support::world::binary_logs::{BinaryLogFile, world_time};
+use crate::support::world::{SharedWorld, SimCluster, World};
 
 /// A local backup of 03:00:00 with the position 0-100-7.
 struct Scene {
-    world: Shared,
-    server: Server,
+    world: SharedWorld,
+    server: FakeApiServer,
     folder: tempfile::TempDir,
 }
 
 impl Scene {
     async fn new(method: &str) -> Self {
-        let world = World::with([Cluster::replication("shop", "db", 3).controlled(false)]);
+        let world =
+            World::with_clusters([SimCluster::replication("shop", "db", 3).with_controller(false)]);
         let scene = Self {
             server: world.serve().await,
             world,
@@ -35,16 +36,16 @@ impl Scene {
                 &scene.path("base"),
             ])
             .await;
-        assert_eq!(made.exit, 0, "{}", made.stderr);
-        scene.describe("began", json!(at("03:00:00")));
-        scene.describe("ended", json!(at("03:00:00")));
+        assert_eq!(made.exit_code, 0, "{}", made.stderr);
+        scene.describe("began", json!(world_time("03:00:00")));
+        scene.describe("ended", json!(world_time("03:00:00")));
         scene
     }
 
     /// The cluster was created again at 03:50, and has the same GTIDs for other transactions.
     async fn with_new_cluster() -> Self {
         let scene = Self::new("physical").await;
-        scene.serve(vec![Log::new("03:50:00", "").with(
+        scene.serve(vec![BinaryLogFile::new("03:50:00", "").with_transactions(
             "0-100-7@03:51:00 0-100-8@03:52:00 0-100-9@03:53:00 0-100-10@03:54:00",
         )]);
         scene
@@ -54,7 +55,7 @@ impl Scene {
         self.folder.path().join(name).to_str().unwrap().to_owned()
     }
 
-    async fn run(&self, args: &[&str]) -> Run {
+    async fn run(&self, args: &[&str]) -> RunOutput {
         run_quickly(&self.server, args).await
     }
 
@@ -65,11 +66,11 @@ impl Scene {
         fs::write(self.path("base.json"), description.to_string()).unwrap();
     }
 
-    fn serve(&self, logs: Vec<Log>) {
+    fn serve(&self, logs: Vec<BinaryLogFile>) {
         self.world.lock().backups.logs.files = logs;
     }
 
-    fn store(&self, logs: &[(u32, u32, Log)], until: &str) {
+    fn store(&self, logs: &[(u32, u32, BinaryLogFile)], until: &str) {
         fs::create_dir_all(self.path("base.binlogs")).unwrap();
         for (server, number, log) in logs {
             fs::write(
@@ -78,12 +79,17 @@ impl Scene {
             )
             .unwrap();
         }
-        fs::write(self.path("base.binlogs/until"), format!("{}\n", at(until))).unwrap();
+        fs::write(
+            self.path("base.binlogs/until"),
+            format!("{}\n", world_time(until)),
+        )
+        .unwrap();
     }
 
     /// What is applied to reach this time, or the refusal.
     async fn extract(&self, time: &str) -> Result<String, String> {
-        let (to, time) = (tempfile::tempdir().unwrap(), at(time).to_string());
+        let to = tempfile::tempdir().unwrap();
+        let time = world_time(time).to_string();
         let to = to.path().join("dump");
         let run = self
             .run(&[
@@ -96,7 +102,7 @@ impl Scene {
                 &time,
             ])
             .await;
-        match run.exit {
+        match run.exit_code {
             0 => Ok(std::mem::take(&mut self.world.lock().backups.logs.applied).join(" ")),
             5 => Err(run.stderr.split_whitespace().collect::<Vec<_>>().join(" ")),
             exit => panic!("exit {exit}: {}", run.stderr),
@@ -115,13 +121,14 @@ impl Scene {
         let run = self
             .run(&[args, &[&self.path("base"), "-o", "json"]].concat())
             .await;
-        assert_eq!(run.exit, 0, "{}", run.stderr);
+        assert_eq!(run.exit_code, 0, "{}", run.stderr);
         serde_json::from_str(&run.stdout).unwrap()
     }
 }
 
-fn first_log() -> Log {
-    Log::new("01:00:00", "0-100-6").with("0-100-7@02:59:00 0-100-8@03:10:00 0-100-9@03:20:00")
+fn first_log() -> BinaryLogFile {
+    BinaryLogFile::new("01:00:00", "0-100-6")
+        .with_transactions("0-100-7@02:59:00 0-100-8@03:10:00 0-100-9@03:20:00")
 }
 
 #[tokio::test]
@@ -132,8 +139,8 @@ async fn stored_logs_reach_to_their_copy_and_a_new_cluster_adds_nothing() {
         .await;
 
     let unfinished = first_log()
-        .begin("0-100-10", "03:30:00")
-        .statement("shop", "half");
+        .begin_transaction("0-100-10", "03:30:00")
+        .add_statement("shop", "half");
     scene.store(&[(100, 1, unfinished)], "03:30:00");
     assert_eq!(scene.extract("03:19:59").await.unwrap(), "0-100-8");
     assert_eq!(scene.extract("03:29:59").await.unwrap(), "0-100-8 0-100-9");
@@ -148,10 +155,10 @@ async fn stored_logs_reach_to_their_copy_and_a_new_cluster_adds_nothing() {
         .await;
 
     let copied = scene.run(&["backup", "logs", &scene.path("base")]).await;
-    assert_eq!(copied.exit, 5, "{}", copied.stderr);
+    assert_eq!(copied.exit_code, 5, "{}", copied.stderr);
     for cluster in ["db", "gone"] {
         let shown = scene.json(&["backup", "show", cluster, "--from"]).await;
-        assert_eq!(shown["window"]["until"], json!(at("03:29:59")));
+        assert_eq!(shown["window"]["until"], json!(world_time("03:29:59")));
         assert_eq!(shown["clusterExists"], cluster == "db");
     }
 }
@@ -159,15 +166,17 @@ async fn stored_logs_reach_to_their_copy_and_a_new_cluster_adds_nothing() {
 #[tokio::test]
 async fn the_running_cluster_continues_the_stored_logs() {
     let scene = Scene::new("physical").await;
-    let second = Log::new("03:21:00", "0-100-9").with("0-100-10@03:25:00");
+    let second = BinaryLogFile::new("03:21:00", "0-100-9").with_transactions("0-100-10@03:25:00");
     scene.store(
         &[
-            (100, 1, first_log().rotated("03:21:00")),
+            (100, 1, first_log().rotate_at("03:21:00")),
             (100, 2, second.clone()),
         ],
         "03:30:00",
     );
-    scene.serve(vec![second.with("0-100-11@03:40:00 0-100-12@03:45:01")]);
+    scene.serve(vec![
+        second.with_transactions("0-100-11@03:40:00 0-100-12@03:45:01"),
+    ]);
     assert_eq!(
         scene.extract("03:45:00").await.unwrap(),
         "0-100-8 0-100-9 0-100-10 0-100-11"
@@ -188,9 +197,11 @@ async fn without_the_primary_the_window_ends_with_the_logs_of_the_replica() {
 
 #[tokio::test]
 async fn a_missing_damaged_or_foreign_log_ends_the_window() {
-    let first = || (100, 1, first_log().rotated("03:21:00"));
-    let after_gap = Log::new("03:30:00", "0-100-10").with("0-100-11@03:35:00");
-    let foreign = Log::new("03:30:00", "0-100-8").with("0-100-9@03:31:00 0-100-10@03:32:00");
+    let first = || (100, 1, first_log().rotate_at("03:21:00"));
+    let after_gap =
+        BinaryLogFile::new("03:30:00", "0-100-10").with_transactions("0-100-11@03:35:00");
+    let foreign = BinaryLogFile::new("03:30:00", "0-100-8")
+        .with_transactions("0-100-9@03:31:00 0-100-10@03:32:00");
     let mut damaged = after_gap.clone();
     damaged.bytes[0] = 0;
     for (logs, end, reason) in [
@@ -211,7 +222,13 @@ async fn a_missing_damaged_or_foreign_log_ends_the_window() {
             "not a binary log",
         ),
         (
-            vec![(100, 1, first_log().event(26, &[]).with("0-100-10@03:25:00"))],
+            vec![(
+                100,
+                1,
+                first_log()
+                    .add_event(26, &[])
+                    .with_transactions("0-100-10@03:25:00"),
+            )],
             "03:19:59Z",
             "could not log",
         ),
@@ -225,7 +242,8 @@ async fn a_missing_damaged_or_foreign_log_ends_the_window() {
 #[tokio::test]
 async fn after_a_failover_the_history_of_the_new_primary_counts() {
     let scene = Scene::with_new_cluster().await;
-    let promoted = Log::new("03:15:00", "0-100-8").with("0-101-9@03:25:00 0-101-10@03:26:00");
+    let promoted = BinaryLogFile::new("03:15:00", "0-100-8")
+        .with_transactions("0-101-9@03:25:00 0-101-10@03:26:00");
     scene.store(&[(100, 1, first_log()), (101, 4, promoted)], "03:30:00");
     assert_eq!(
         scene.extract("03:29:00").await.unwrap(),
@@ -237,7 +255,7 @@ async fn after_a_failover_the_history_of_the_new_primary_counts() {
         &[(
             101,
             4,
-            Log::new("03:19:00", "0-101-9").with("0-101-10@03:26:00"),
+            BinaryLogFile::new("03:19:00", "0-101-9").with_transactions("0-101-10@03:26:00"),
         )],
         "03:30:00",
     );
@@ -250,9 +268,11 @@ async fn after_a_failover_the_history_of_the_new_primary_counts() {
 async fn each_domain_continues_at_its_own_position() {
     let scene = Scene::with_new_cluster().await;
     scene.describe("gtid", json!("0-100-7,5-100-2"));
-    let log = |start| Log::new("01:00:00", start).with("0-100-7@02:58:00 0-100-8@03:01:00");
+    let log = |start| {
+        BinaryLogFile::new("01:00:00", start).with_transactions("0-100-7@02:58:00 0-100-8@03:01:00")
+    };
     let complete = log("0-100-6,5-100-1")
-        .with("5-100-2@02:59:00 5-100-3@03:02:00 9-100-1@03:03:00 0-100-9@03:04:00");
+        .with_transactions("5-100-2@02:59:00 5-100-3@03:02:00 9-100-1@03:03:00 0-100-9@03:04:00");
     scene.store(&[(100, 1, complete)], "03:30:00");
     assert_eq!(
         scene.extract("03:03:00").await.unwrap(),
@@ -268,12 +288,12 @@ async fn each_domain_continues_at_its_own_position() {
 #[tokio::test]
 async fn a_dump_gets_the_changes_of_its_own_databases() {
     let scene = Scene::new("logical").await;
-    let log = Log::new("01:00:00", "0-100-7")
-        .begin("0-100-8", "03:10:00")
-        .rows(&["shop", "crm", "mysql"])
-        .statement("crm", "DELETE FROM notes WHERE url = 'shop.example'")
-        .statement("crm", "DELETE FROM `shop`.t")
-        .statement("", "DROP USER app")
+    let log = BinaryLogFile::new("01:00:00", "0-100-7")
+        .begin_transaction("0-100-8", "03:10:00")
+        .add_row_events(&["shop", "crm", "mysql"])
+        .add_statement("crm", "DELETE FROM notes WHERE url = 'shop.example'")
+        .add_statement("crm", "DELETE FROM `shop`.t")
+        .add_statement("", "DROP USER app")
         .commit();
     scene.serve(vec![log]);
     let account = "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;\nDROP USER app\n; END";
@@ -295,7 +315,7 @@ async fn a_dump_gets_the_changes_of_its_own_databases() {
 async fn a_dump_whose_position_contradicts_its_time_is_refused() {
     let scene = Scene::new("logical").await;
     scene.serve(vec![
-        Log::new("01:00:00", "0-100-6").with("0-100-7@03:00:01"),
+        BinaryLogFile::new("01:00:00", "0-100-6").with_transactions("0-100-7@03:00:01"),
     ]);
     scene
         .assert_refused("03:00:00", &["already contains 0-100-7"])
@@ -303,7 +323,7 @@ async fn a_dump_whose_position_contradicts_its_time_is_refused() {
 
     scene.describe("hasAllDatabases", Value::Null);
     scene.serve(vec![
-        Log::new("01:00:00", "0-100-7").with("0-100-8@02:00:00"),
+        BinaryLogFile::new("01:00:00", "0-100-7").with_transactions("0-100-8@02:00:00"),
     ]);
     scene
         .assert_refused("03:30:00", &["older than its data"])
@@ -314,17 +334,19 @@ async fn a_dump_whose_position_contradicts_its_time_is_refused() {
 async fn only_new_logs_are_copied() {
     let scene = Scene::new("physical").await;
     let copied = async || scene.json(&["backup", "logs"]).await["copied"].clone();
-    let before_backup = Log::new("00:30:00", "")
-        .with("0-100-6@00:40:00")
-        .rotated("01:00:00");
+    let before_backup = BinaryLogFile::new("00:30:00", "")
+        .with_transactions("0-100-6@00:40:00")
+        .rotate_at("01:00:00");
     scene.serve(vec![before_backup.clone(), first_log()]);
     assert_eq!(copied().await, json!(["100.binlog.000002.gz"]));
     assert_eq!(copied().await, json!([]));
 
-    let third = Log::new("03:30:00", "0-100-10").with("0-100-11@03:40:00");
+    let third = BinaryLogFile::new("03:30:00", "0-100-10").with_transactions("0-100-11@03:40:00");
     scene.serve(vec![
         before_backup,
-        first_log().with("0-100-10@03:25:00").rotated("03:30:00"),
+        first_log()
+            .with_transactions("0-100-10@03:25:00")
+            .rotate_at("03:30:00"),
         third,
     ]);
     assert_eq!(

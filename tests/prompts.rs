@@ -1,33 +1,33 @@
 //! Questions at a real terminal.
 
-use crate::support::terminal::Terminal;
-use crate::support::world::{Cluster, Pod, World};
+use crate::support::terminal::PseudoTerminal;
+use crate::support::world::{PodState, SimCluster, World};
 
 /// The user is asked for the cluster, and then whether helper pods may read its volumes.
-async fn asked(keys: &str) -> (u32, Terminal, usize) {
+async fn asked(keys: &str) -> (u32, PseudoTerminal, usize) {
     let dead = |name| {
-        let mut cluster = Cluster::galera("shop", name, 3);
+        let mut cluster = SimCluster::galera("shop", name, 3);
         cluster.as_galera().kill(&[0, 1, 2]);
         cluster.replicas = 0;
-        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
+        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
         cluster
     };
-    let world = World::with([dead("db"), dead("users")]);
+    let world = World::with_clusters([dead("db"), dead("users")]);
     let server = world.serve().await;
-    let mut terminal = Terminal::open(&server, &["galera", "grastate", "-n", "shop"]);
+    let mut terminal = PseudoTerminal::open(&server, &["galera", "grastate", "-n", "shop"]);
     let (exit, terminal) = tokio::task::spawn_blocking({
         let keys = keys.to_owned();
         move || {
-            terminal.wait("Which cluster of namespace shop?");
-            terminal.wait("users");
-            terminal.keys("\x1b[B\r");
-            terminal.wait("Create these helper pods?");
-            terminal.until(
+            terminal.wait_for_text("Which cluster of namespace shop?");
+            terminal.wait_for_text("users");
+            terminal.send_keys("\x1b[B\r");
+            terminal.wait_for_text("Create these helper pods?");
+            terminal.wait_for_screen(
                 "the cursor is hidden while it waits for a key",
                 vt100::Screen::hide_cursor,
             );
-            terminal.keys(&keys);
-            (terminal.exit(), terminal)
+            terminal.send_keys(&keys);
+            (terminal.wait_for_exit(), terminal)
         }
     })
     .await
@@ -62,12 +62,13 @@ async fn ctrl_c_at_a_question_ends_the_command_and_gives_the_terminal_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loss_is_confirmed_by_typing_the_name() {
     for (keys, expected) in [("y\r", 7), ("\x03", 130), ("db\r", 0)] {
-        let world = World::with([Cluster::replication("shop", "db", 3).controlled(true)]);
+        let world =
+            World::with_clusters([SimCluster::replication("shop", "db", 3).with_controller(true)]);
         [0, 2]
             .into_iter()
             .for_each(|ordinal| world.lock().cluster("db").crash_loop(ordinal));
         let server = world.serve().await;
-        let mut terminal = Terminal::open(
+        let mut terminal = PseudoTerminal::open(
             &server,
             &[
                 "failover",
@@ -78,13 +79,13 @@ async fn a_loss_is_confirmed_by_typing_the_name() {
             ],
         );
         let answer = move || {
-            terminal.wait("Type db to confirm");
-            terminal.keys(keys);
-            (terminal.exit(), terminal.screen().contents())
+            terminal.wait_for_text("Type db to confirm");
+            terminal.send_keys(keys);
+            (terminal.wait_for_exit(), terminal.screen().contents())
         };
         let (exit, shown) = tokio::task::spawn_blocking(answer).await.unwrap();
         assert_eq!(
-            (exit, world.lock().orders > 0),
+            (exit, world.lock().admin_statement_count > 0),
             (expected, expected == 0),
             "{shown}"
         );

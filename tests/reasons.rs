@@ -1,10 +1,11 @@
-//! Why a server does not start: read from the logs of containers that do not stay up, and from nowhere else.
+//! Why a server does not start: read from the logs of containers that do not stay up, and from
+//! nowhere else.
 
 use serde_json::{Value, json};
 
-use crate::support::program::run;
-use crate::support::server::{Answer, Server};
-use crate::support::world::{Cluster, World};
+use crate::support::program::run_plugin;
+use crate::support::server::{FakeApiServer, FakeResponse};
+use crate::support::world::{SimCluster, World};
 
 const STATUS: &[&str] = &["status", "db", "-n", "shop"];
 const UNKNOWN_VARIABLE: &str = "2026-12-18  6:23:13 0 [ERROR] mariadbd: unknown variable 'max_tmp_space_usage=10G'\n\
@@ -14,7 +15,7 @@ const REFUSES: &str = "WSREP_SST: [INFO] Evaluating /usr//bin/mariadb-backup --b
     2026-12-18  6:24:21 24 [Warning] Access denied for user 'sst'@'localhost' (using password: YES)\n\
     WSREP_SST: [ERROR] mariadb-backup finished with error: 1. Check syslog for details (20261218 06:24:21.517)\n";
 
-fn crashing(mut cluster: Cluster, ordinal: u32, log: &'static str) -> Cluster {
+fn crashing(mut cluster: SimCluster, ordinal: u32, log: &'static str) -> SimCluster {
     cluster.crash_loop(ordinal);
     cluster.member(ordinal).log = log;
     cluster
@@ -22,27 +23,39 @@ fn crashing(mut cluster: Cluster, ordinal: u32, log: &'static str) -> Cluster {
 
 #[tokio::test]
 async fn a_server_that_does_not_start_has_its_reason() {
-    let world = World::with([crashing(
-        Cluster::replication("shop", "db", 1),
+    let world = World::with_clusters([crashing(
+        SimCluster::replication("shop", "db", 1),
         0,
         UNKNOWN_VARIABLE,
     )]);
     let server = world.serve().await;
-    insta::assert_snapshot!("known", run(&server, STATUS).await.text(&server));
+    insta::assert_snapshot!(
+        "known",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
     world.lock().cluster("db").member(0).log =
         "\u{1b}]0;owned\u{7}\u{1b}[31m[ERROR] cannot reach the vault: token hunter2\u{1b}[0m\n";
-    insta::assert_snapshot!("unknown", run(&server, STATUS).await.text(&server));
-    world.lock().denied.insert("get pods/log");
-    insta::assert_snapshot!("no_right", run(&server, STATUS).await.text(&server));
+    insta::assert_snapshot!(
+        "unknown",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
+    world.lock().denied_permissions.insert("get pods/log");
+    insta::assert_snapshot!(
+        "no_right",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
 }
 
 #[tokio::test]
 async fn what_the_donor_refuses_is_in_its_own_log() {
-    let mut cluster = crashing(Cluster::galera("shop", "db", 3), 2, NO_STATE);
+    let mut cluster = crashing(SimCluster::galera("shop", "db", 3), 2, NO_STATE);
     cluster.member(0).log = REFUSES;
-    let server = World::with([cluster]).serve().await;
-    insta::assert_snapshot!("donor", run(&server, STATUS).await.text(&server));
-    let json = run(&server, &[STATUS, &["-o", "json"]].concat())
+    let server = World::with_clusters([cluster]).serve().await;
+    insta::assert_snapshot!(
+        "donor",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
+    let json = run_plugin(&server, &[STATUS, &["-o", "json"]].concat())
         .await
         .stdout;
     let document: Value = serde_json::from_str(&json).unwrap();
@@ -57,18 +70,19 @@ async fn what_the_donor_refuses_is_in_its_own_log() {
 
 #[tokio::test]
 async fn no_log_is_read_where_all_is_well() {
-    let server = World::with([Cluster::galera("shop", "db", 3)])
+    let server = World::with_clusters([SimCluster::galera("shop", "db", 3)])
         .serve()
         .await;
-    run(&server, STATUS).await;
+    run_plugin(&server, STATUS).await;
     assert!(
-        !server.log().text().contains("/log"),
+        !server.log().render().contains("/log"),
         "{}",
-        server.log().text()
+        server.log().render()
     );
 }
 
-/// A `MariaDB` object whose first Job fails: there is no StatefulSet yet, and the operator only reports that it initialises.
+/// A `MariaDB` object whose first Job fails: there is no StatefulSet yet, and the operator only
+/// reports that it initialises.
 #[tokio::test]
 async fn a_failing_job_of_the_operator_says_why_there_is_no_set() {
     let object = json!({
@@ -82,19 +96,22 @@ async fn a_failing_job_of_the_operator_says_why_there_is_no_set() {
         "spec": { "nodeName": "n1", "containers": [{ "name": "mariadb" }] },
         "status": { "phase": "Failed", "containerStatuses": [{ "name": "mariadb", "state": { "terminated": end } }] },
     });
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         let is = |end: &str| request.path.ends_with(end);
         if is("/k8s.mariadb.com/v1alpha1/namespaces/shop/mariadbs/db") {
-            Answer::Json(object.clone())
+            FakeResponse::Json(object.clone())
         } else if is("/pods") {
-            let asked = request.query("labelSelector").unwrap_or_default().contains("db-init");
-            Answer::Json(json!({ "metadata": {}, "items": if asked { vec![pod.clone()] } else { Vec::new() } }))
+            let asked = request.query_param("labelSelector").unwrap_or_default().contains("db-init");
+            FakeResponse::Json(json!({ "metadata": {}, "items": if asked { vec![pod.clone()] } else { Vec::new() } }))
         } else if is("/pods/db-init-x7k2p/log") {
-            Answer::Page(200, UNKNOWN_VARIABLE)
+            FakeResponse::Text(200, UNKNOWN_VARIABLE)
         } else {
-            Answer::error(404, "not found")
+            FakeResponse::error(404, "not found")
         }
     })
     .await;
-    insta::assert_snapshot!("job", run(&server, STATUS).await.text(&server));
+    insta::assert_snapshot!(
+        "job",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
 }

@@ -3,23 +3,24 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use kubectl_mariadb::api::PodRef;
-use kubectl_mariadb::api::exec::{ExecEnd, exec};
-use kubectl_mariadb::api::objects::{Pods, Scope, get_stateful_set, list_nodes, list_pods};
-use kubectl_mariadb::failure::{Exit, Kind};
-use kubectl_mariadb::model::fact::{Fact, Why};
+use kubectl_mariadb::failure::{Exit, FailureKind};
+use kubectl_mariadb::internal::api::{
+    ExecOutcome, NamespaceScope, PodFilter, PodRef, exec_command, get_stateful_set, list_nodes,
+    list_pods,
+};
+use kubectl_mariadb::internal::model::{Fact, Why};
 use serde_json::json;
 
-use crate::support::log::ROUND;
-use crate::support::{Answer, Server};
+use crate::support::log::ROUND_DELAY;
+use crate::support::{FakeApiServer, FakeResponse};
 
 /// Requests the StatefulSet `db` from a server with this response.
 async fn asked(
-    answer: impl Fn() -> Answer + Send + Sync + 'static,
+    answer: impl Fn() -> FakeResponse + Send + Sync + 'static,
 ) -> (kubectl_mariadb::failure::Failure, usize) {
-    let server = Server::start(move |_| answer()).await;
+    let server = FakeApiServer::start(move |_| answer()).await;
     let api = server
-        .api_with(|flags| flags.request_timeout = Some(Duration::from_millis(300)))
+        .connect_with(|flags| flags.request_timeout = Some(Duration::from_millis(300)))
         .await;
     let failure = get_stateful_set(&api, "shop", "db").await.unwrap_err();
     (failure, server.log().len())
@@ -28,18 +29,18 @@ async fn asked(
 #[tokio::test]
 async fn every_error_status_is_one_request_with_the_servers_words() {
     for (code, kind, exit) in [
-        (401, Kind::Unauthorized, Exit::Unobserved),
-        (403, Kind::Forbidden, Exit::Forbidden),
-        (404, Kind::NotFound, Exit::Failed),
-        (409, Kind::Other, Exit::Failed),
-        (429, Kind::Unreachable, Exit::Unobserved),
-        (500, Kind::Unreachable, Exit::Unobserved),
-        (503, Kind::Unreachable, Exit::Unobserved),
+        (401, FailureKind::Unauthorized, Exit::Unobserved),
+        (403, FailureKind::Forbidden, Exit::Forbidden),
+        (404, FailureKind::NotFound, Exit::Failed),
+        (409, FailureKind::Other, Exit::Failed),
+        (429, FailureKind::Unreachable, Exit::Unobserved),
+        (500, FailureKind::Unreachable, Exit::Unobserved),
+        (503, FailureKind::Unreachable, Exit::Unobserved),
     ] {
         let (failure, requests) =
-            asked(move || Answer::error(code, "the server's own words")).await;
+            asked(move || FakeResponse::error(code, "the server's own words")).await;
         assert_eq!(
-            (failure.kind, failure.exit(), requests),
+            (failure.kind, failure.exit_code(), requests),
             (kind, exit, 1),
             "{code}: {failure}"
         );
@@ -55,15 +56,16 @@ async fn every_error_status_is_one_request_with_the_servers_words() {
 
 #[tokio::test]
 async fn a_missing_permission_is_named() {
-    let (failure, _) = asked(|| Answer::error(403, "statefulsets.apps \"db\" is forbidden")).await;
+    let (failure, _) =
+        asked(|| FakeResponse::error(403, "statefulsets.apps \"db\" is forbidden")).await;
     assert_eq!(failure.message, "statefulsets.apps \"db\" is forbidden");
     assert_eq!(
         failure.hint.as_deref(),
         Some("you need the permission to get statefulsets.apps in namespace shop")
     );
-    let server = Server::start(|_| Answer::error(403, "no")).await;
+    let server = FakeApiServer::start(|_| FakeResponse::error(403, "no")).await;
     assert_eq!(
-        list_nodes(&server.api().await).await,
+        list_nodes(&server.connect().await).await,
         Fact::Unknown(Why::Forbidden("list nodes".into()))
     );
 }
@@ -71,8 +73,8 @@ async fn a_missing_permission_is_named() {
 #[tokio::test]
 async fn a_server_that_never_responds_costs_the_request_timeout() {
     let started = Instant::now();
-    let (failure, requests) = asked(|| Answer::Hang).await;
-    assert_eq!((failure.kind, requests), (Kind::Unreachable, 1));
+    let (failure, requests) = asked(|| FakeResponse::Hang).await;
+    assert_eq!((failure.kind, requests), (FailureKind::Unreachable, 1));
     assert!(
         failure
             .message
@@ -84,27 +86,27 @@ async fn a_server_that_never_responds_costs_the_request_timeout() {
 
 #[tokio::test]
 async fn broken_and_foreign_responses_are_reported() {
-    let (failure, requests) = asked(|| Answer::Cut("{\"metadata\": ")).await;
-    assert_eq!((failure.kind, requests), (Kind::Unreachable, 1));
+    let (failure, requests) = asked(|| FakeResponse::Truncated("{\"metadata\": ")).await;
+    assert_eq!((failure.kind, requests), (FailureKind::Unreachable, 1));
     assert!(failure.message.contains("broke"), "{failure}");
-    let (failure, _) = asked(|| Answer::Page(502, "<html>bad gateway</html>")).await;
-    assert_eq!(failure.kind, Kind::Unreachable);
+    let (failure, _) = asked(|| FakeResponse::Text(502, "<html>bad gateway</html>")).await;
+    assert_eq!(failure.kind, FailureKind::Unreachable);
     assert!(
         failure.message.ends_with("<html>bad gateway</html>"),
         "{failure}"
     );
-    let (failure, _) = asked(|| Answer::Page(200, "<html>a login page</html>")).await;
+    let (failure, _) = asked(|| FakeResponse::Text(200, "<html>a login page</html>")).await;
     assert!(failure.message.contains("cannot be parsed"), "{failure}");
 }
 
 #[tokio::test]
 async fn a_refused_connection_is_reported_at_once() {
-    let server = Server::start(|_| Answer::Hang).await;
+    let server = FakeApiServer::start(|_| FakeResponse::Hang).await;
     let api = server
-        .api_with(|flags| flags.server = Some("http://127.0.0.1:1".into()))
+        .connect_with(|flags| flags.server = Some("http://127.0.0.1:1".into()))
         .await;
     let failure = get_stateful_set(&api, "shop", "db").await.unwrap_err();
-    assert_eq!(failure.kind, Kind::Unreachable);
+    assert_eq!(failure.kind, FailureKind::Unreachable);
     assert_eq!(
         failure.message,
         "no connection to the API server http://127.0.0.1:1: Connection refused (os error 111)"
@@ -114,24 +116,24 @@ async fn a_refused_connection_is_reported_at_once() {
 /// The sequence of `status`: two GETs, then an exec for each of three pods.
 #[tokio::test]
 async fn execs_use_the_connections_of_the_requests_before_them() {
-    let server = Server::builder().delay(ROUND);
+    let server = FakeApiServer::builder().delay(ROUND_DELAY);
     let server = server
         .start(|request| match request.exec_pod() {
-            Some(_) => Answer::exec(|exec| exec.exit(0)),
-            None => Answer::Json(json!({ "items": [] })),
+            Some(_) => FakeResponse::exec(|exec| exec.exit(0)),
+            None => FakeResponse::Json(json!({ "items": [] })),
         })
         .await;
-    let api = server.api().await;
-    let pods = Pods::Ordinals {
+    let api = server.connect().await;
+    let pods = PodFilter::Ordinals {
         set: "db",
         ordinals: 0..9,
     };
     let (nodes, pods) = tokio::join!(
         list_nodes(&api),
-        list_pods(&api, Scope::Namespace("shop"), &pods)
+        list_pods(&api, NamespaceScope::Namespace("shop"), &pods)
     );
     assert!(nodes.known().is_ok() && pods.is_ok());
-    assert_eq!(server.connections(), 2);
+    assert_eq!(server.connection_count(), 2);
     let execs = (0..3).map(|ordinal| {
         let api = api.clone();
         async move {
@@ -140,13 +142,13 @@ async fn execs_use_the_connections_of_the_requests_before_them() {
                 name: format!("db-{ordinal}"),
                 container: "mariadb".into(),
             };
-            exec(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await
+            exec_command(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await
         }
     });
     for end in join_all(execs).await {
         assert_eq!(
             end,
-            ExecEnd::Exited {
+            ExecOutcome::Exited {
                 code: 0,
                 stdout: vec![],
                 stderr: vec![]
@@ -155,9 +157,9 @@ async fn execs_use_the_connections_of_the_requests_before_them() {
     }
     // Two are taken over from the first round; a race may open one more.
     assert!(
-        (3..=4).contains(&server.connections()),
+        (3..=4).contains(&server.connection_count()),
         "{}",
-        server.connections()
+        server.connection_count()
     );
     assert_eq!(
         server
@@ -168,6 +170,6 @@ async fn execs_use_the_connections_of_the_requests_before_them() {
             .collect::<Vec<_>>(),
         [2, 3],
         "{}",
-        server.log().text()
+        server.log().render()
     );
 }

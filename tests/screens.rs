@@ -1,5 +1,5 @@
-//! `docs/screens/*.svg`: what a terminal shows, drawn from what the program printed, so that the documents show no screen that
-//! does not exist.
+//! `docs/screens/*.svg`: what a terminal shows, drawn from what the program printed, so that the
+//! documents show no screen that does not exist.
 
 use std::path::Path;
 
@@ -8,14 +8,14 @@ use jiff::Timestamp;
 use kubectl_mariadb::process::Process;
 
 use crate::permissions::led_by_another;
-use crate::support::world::{Cluster, Pod, Shared, Sql, World};
+use crate::support::world::{PodState, SharedWorld, SimCluster, SqlBehavior, World};
 
 /// A picture: a cluster in some trouble, a command, and the width of the terminal.
 struct Picture {
     file: &'static str,
     columns: u16,
     args: &'static [&'static str],
-    world: fn() -> Shared,
+    world: fn() -> SharedWorld,
 }
 
 const PICTURES: &[Picture] = &[
@@ -75,58 +75,61 @@ const PICTURES: &[Picture] = &[
     },
 ];
 
-pub fn hung_member() -> Shared {
-    let mut db = Cluster::galera("shop", "db", 3);
-    db.member(2).sql = Sql::Refuses(
+pub fn hung_member() -> SharedWorld {
+    let mut db = SimCluster::galera("shop", "db", 3);
+    db.member(2).sql = SqlBehavior::Refuses(
         "ERROR 2013 (HY000): Lost connection to server at 'handshake: reading initial communication packet', system error: 110",
     );
-    World::with([db])
+    World::with_clusters([db])
 }
 
-pub fn fleet() -> Shared {
-    let mut orders = Cluster::galera("shop", "orders", 3);
+pub fn fleet() -> SharedWorld {
+    let mut orders = SimCluster::galera("shop", "orders", 3);
     orders.as_galera().kill(&[0, 1, 2]);
     for ordinal in 0..3 {
-        orders.member(ordinal).pod = Pod::Waiting {
+        orders.member(ordinal).pod = PodState::Waiting {
             reason: "CrashLoopBackOff",
             message: "back-off 5m0s restarting failed container",
         };
     }
-    let mut users = Cluster::replication("shop", "users", 3);
+    let mut users = SimCluster::replication("shop", "users", 3);
     users.member(1).used_percent = 93;
-    World::with([Cluster::galera("crm", "db", 3), orders, users])
+    World::with_clusters([SimCluster::galera("crm", "db", 3), orders, users])
 }
 
 /// Both sides of a network partition were bootstrapped.
-fn split_brain() -> Shared {
-    let mut db = Cluster::galera("shop", "db", 3);
-    db.as_galera().cut(&[&[0, 1], &[2]]);
+fn split_brain() -> SharedWorld {
+    let mut db = SimCluster::galera("shop", "db", 3);
+    db.as_galera().partition_network(&[&[0, 1], &[2]]);
     db.as_galera().pc_bootstrap(2);
-    World::with([db])
+    World::with_clusters([db])
 }
 
-fn no_exec_permission() -> Shared {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().denied.extend(["get pods/exec", "list events"]);
+fn no_exec_permission() -> SharedWorld {
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world
+        .lock()
+        .denied_permissions
+        .extend(["get pods/exec", "list events"]);
     world
 }
 
 /// All killed at one moment with db-1 further than the others; the set is scaled to 0.
-pub fn killed() -> Shared {
-    let mut db = Cluster::galera("shop", "db", 3);
+pub fn killed() -> SharedWorld {
+    let mut db = SimCluster::galera("shop", "db", 3);
     db.as_galera().kill(&[0, 1, 2]);
-    db.as_galera().behind(0, 6);
-    db.as_galera().behind(2, 1);
+    db.as_galera().fall_behind(0, 6);
+    db.as_galera().fall_behind(2, 1);
     db.replicas = 0;
-    (0..3).for_each(|ordinal| db.member(ordinal).pod = Pod::Absent);
-    World::with([db])
+    (0..3).for_each(|ordinal| db.member(ordinal).pod = PodState::Absent);
+    World::with_clusters([db])
 }
 
 /// The first pod of each cluster is on n1: a member that others can do without, and a primary.
-pub fn node() -> Shared {
-    World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::replication("shop", "users", 2),
+pub fn node() -> SharedWorld {
+    World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::replication("shop", "users", 2),
     ])
 }
 

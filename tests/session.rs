@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use kubectl_mariadb::api::PodRef;
-use kubectl_mariadb::api::session::ExecSession;
-use kubectl_mariadb::model::fact::Why;
+use kubectl_mariadb::internal::api::{ExecSession, PodRef};
+use kubectl_mariadb::internal::model::Why;
 
-use crate::support::{Answer, Exec, Protocol, Server};
+use crate::support::{ExecProtocol, FakeApiServer, FakeExec, FakeResponse};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -19,18 +18,18 @@ fn pod() -> PodRef {
 }
 
 async fn serving<F>(
-    protocol: Protocol,
-    container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static,
-) -> (Server, ExecSession)
+    protocol: ExecProtocol,
+    container: impl Fn(FakeExec) -> F + Clone + Send + Sync + 'static,
+) -> (FakeApiServer, ExecSession)
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let server = Server::builder()
+    let server = FakeApiServer::builder()
         .protocol(protocol)
-        .start(move |_| Answer::exec(container.clone()))
+        .start(move |_| FakeResponse::exec(container.clone()))
         .await;
     let session = ExecSession::open(
-        &server.api().await,
+        &server.connect().await,
         &pod(),
         &["sh"],
         b"script\n--go\n",
@@ -42,31 +41,31 @@ where
     (server, session)
 }
 
-async fn loaded(exec: &mut Exec) {
-    assert_eq!(exec.line().await.as_deref(), Some("script"));
-    assert_eq!(exec.line().await.as_deref(), Some("--go"));
+async fn loaded(exec: &mut FakeExec) {
+    assert_eq!(exec.read_line().await.as_deref(), Some("script"));
+    assert_eq!(exec.read_line().await.as_deref(), Some("--go"));
 }
 
 #[tokio::test]
 async fn a_newline_in_a_sample_out() {
-    for protocol in [Protocol::V4, Protocol::V5] {
+    for protocol in [ExecProtocol::V4, ExecProtocol::V5] {
         let (_server, mut session) = serving(protocol, |mut exec| async move {
             loaded(&mut exec).await;
             for number in 0.. {
-                let Some(line) = exec.line().await else {
+                let Some(line) = exec.read_line().await else {
                     return;
                 };
                 assert_eq!(line, "");
                 // In pieces that do not respect lines.
-                exec.stdout(format!("sample {number}\nan --end inside\n--e"))
+                exec.write_stdout(format!("sample {number}\nan --end inside\n--e"))
                     .await;
-                exec.stderr("a warning\n").await;
-                exec.stdout("nd\n").await;
+                exec.write_stderr("a warning\n").await;
+                exec.write_stdout("nd\n").await;
             }
         })
         .await;
         for number in 0..3 {
-            let sample = String::from_utf8(session.sample(LIMIT).await.unwrap()).unwrap();
+            let sample = String::from_utf8(session.request_sample(LIMIT).await.unwrap()).unwrap();
             assert_eq!(
                 sample,
                 format!("sample {number}\nan --end inside\n"),
@@ -79,91 +78,97 @@ async fn a_newline_in_a_sample_out() {
 
 #[tokio::test]
 async fn what_comes_unasked_is_part_of_the_next_sample() {
-    let (_server, mut session) = serving(Protocol::V5, |mut exec| async move {
+    let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
-        exec.line().await;
-        exec.stdout("one\n--end\nnoise\n").await;
-        exec.line().await;
-        exec.stdout("two\n--end\n").await;
-        exec.silence().await;
+        exec.read_line().await;
+        exec.write_stdout("one\n--end\nnoise\n").await;
+        exec.read_line().await;
+        exec.write_stdout("two\n--end\n").await;
+        exec.hang().await;
     })
     .await;
-    assert_eq!(session.sample(LIMIT).await.unwrap(), b"one\n");
-    assert_eq!(session.sample(LIMIT).await.unwrap(), b"noise\ntwo\n");
+    assert_eq!(session.request_sample(LIMIT).await.unwrap(), b"one\n");
+    assert_eq!(
+        session.request_sample(LIMIT).await.unwrap(),
+        b"noise\ntwo\n"
+    );
 }
 
 #[tokio::test]
 async fn a_late_sample_is_never_taken_for_the_next() {
-    let (_server, mut session) = serving(Protocol::V5, |mut exec| async move {
+    let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
-        exec.line().await;
+        exec.read_line().await;
         tokio::time::sleep(Duration::from_millis(300)).await;
-        exec.stdout("late\n--end\n").await;
-        exec.silence().await;
+        exec.write_stdout("late\n--end\n").await;
+        exec.hang().await;
     })
     .await;
     let limit = Duration::from_millis(100);
     let started = Instant::now();
-    assert_eq!(session.sample(limit).await, Err(Why::TimedOut(limit)));
+    assert_eq!(
+        session.request_sample(limit).await,
+        Err(Why::TimedOut(limit))
+    );
     assert!(started.elapsed() < Duration::from_millis(280));
     tokio::time::sleep(Duration::from_millis(400)).await;
     assert_eq!(
-        session.sample(LIMIT).await,
+        session.request_sample(LIMIT).await,
         Err(Why::Failed("the session has ended".into()))
     );
 }
 
 #[tokio::test]
 async fn a_sample_given_up_half_way_ends_the_session() {
-    let (_server, mut session) = serving(Protocol::V5, Exec::silence).await;
+    let (_server, mut session) = serving(ExecProtocol::V5, FakeExec::hang).await;
     assert!(
-        tokio::time::timeout(Duration::from_millis(50), session.sample(LIMIT))
+        tokio::time::timeout(Duration::from_millis(50), session.request_sample(LIMIT))
             .await
             .is_err()
     );
     assert_eq!(
-        session.sample(LIMIT).await,
+        session.request_sample(LIMIT).await,
         Err(Why::Failed("the session has ended".into()))
     );
 }
 
 #[tokio::test]
 async fn an_end_says_how() {
-    let (_server, mut session) = serving(Protocol::V5, |mut exec| async move {
+    let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
-        exec.stderr("sh: mariadb: not found\n\n").await;
+        exec.write_stderr("sh: mariadb: not found\n\n").await;
         exec.exit(127).await;
     })
     .await;
     let expected = "the command ended with exit code 127: sh: mariadb: not found";
     assert_eq!(
-        session.sample(LIMIT).await,
+        session.request_sample(LIMIT).await,
         Err(Why::Failed(expected.into()))
     );
-    let (_server, mut session) = serving(Protocol::V5, |mut exec| async move {
+    let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
-        exec.line().await;
-        exec.stdout("half a sample").await;
+        exec.read_line().await;
+        exec.write_stdout("half a sample").await;
         exec.close().await;
     })
     .await;
     assert_eq!(
-        session.sample(LIMIT).await,
+        session.request_sample(LIMIT).await,
         Err(Why::Failed("the connection was closed".into()))
     );
 }
 
 #[tokio::test]
 async fn a_command_that_cannot_stop_writing_is_cut_off() {
-    let (_server, mut session) = serving(Protocol::V5, |mut exec| async move {
+    let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
         for _ in 0..20 {
-            exec.stdout(vec![b'x'; 1 << 20]).await;
+            exec.write_stdout(vec![b'x'; 1 << 20]).await;
         }
     })
     .await;
     assert_eq!(
-        session.sample(LIMIT).await,
+        session.request_sample(LIMIT).await,
         Err(Why::Failed(
             "it wrote more than 8388608 bytes and was stopped".into()
         ))
@@ -174,10 +179,10 @@ async fn a_command_that_cannot_stop_writing_is_cut_off() {
 async fn dropping_it_ends_the_connection() {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let sender = std::sync::Arc::new(std::sync::Mutex::new(Some(sender)));
-    let (_server, session) = serving(Protocol::V4, move |mut exec| {
+    let (_server, session) = serving(ExecProtocol::V4, move |mut exec| {
         let sender = sender.lock().unwrap().take().unwrap();
         async move {
-            while exec.stdin().await.is_some() {}
+            while exec.read_stdin_frame().await.is_some() {}
             sender.send(()).unwrap();
         }
     })
@@ -191,8 +196,16 @@ async fn dropping_it_ends_the_connection() {
 
 #[tokio::test]
 async fn a_refused_exec_opens_no_session() {
-    let server = Server::start(|_| Answer::error(403, "forbidden")).await;
-    let opened = ExecSession::open(&server.api().await, &pod(), &["sh"], b"", "--end", LIMIT).await;
+    let server = FakeApiServer::start(|_| FakeResponse::error(403, "forbidden")).await;
+    let opened = ExecSession::open(
+        &server.connect().await,
+        &pod(),
+        &["sh"],
+        b"",
+        "--end",
+        LIMIT,
+    )
+    .await;
     assert_eq!(
         opened.err(),
         Some(Why::Forbidden("get pods/exec in namespace shop".into()))

@@ -2,71 +2,71 @@
 
 mod shell;
 
-use crate::support::program::{Run, run, run_with, start};
-use crate::support::server::Server;
-use crate::support::world::client::{Reply, Then};
-use crate::support::world::{Cluster, ExecState, Shared, Sql, World};
+use crate::support::program::{RunOutput, run_plugin, run_with_stdin, start_plugin};
+use crate::support::server::FakeApiServer;
+use crate::support::world::client::{SqlReply, StatementEnding};
+use crate::support::world::{ExecBehavior, SharedWorld, SimCluster, SqlBehavior, World};
 
 const USERS: &str = "SELECT id, name, note FROM users";
 
-fn with(cluster: Cluster) -> Shared {
-    let world = World::with([cluster]);
+fn with(cluster: SimCluster) -> SharedWorld {
+    let world = World::with_clusters([cluster]);
     let mut locked = world.lock();
-    locked.reply("SELECT 1", Reply::rows(&["1"], &[&[Some("1")]]));
+    locked.set_reply("SELECT 1", SqlReply::rows(&["1"], &[&[Some("1")]]));
     let rows: &[&[Option<&'static str>]] = &[
         &[Some("1"), Some("NULL"), None],
         &[Some("2"), Some("é <b> \"&\"\nx"), Some("0x00FF")],
     ];
-    locked.reply(USERS, Reply::rows(&["id", "name", "note"], rows));
-    locked.reply(
+    locked.set_reply(USERS, SqlReply::rows(&["id", "name", "note"], rows));
+    locked.set_reply(
         "SELECT nothing",
-        Reply {
-            sets: vec![(vec!["a"], vec![])],
+        SqlReply {
+            result_sets: vec![(vec!["a"], vec![])],
             rows_affected: -1,
-            ..Reply::default()
+            ..SqlReply::default()
         },
     );
-    locked.reply(
+    locked.set_reply(
         "INSERT INTO users VALUES (3)",
-        Reply {
+        SqlReply {
             rows_affected: 1,
             warnings: vec![("Warning", 1364, "Field 'name' doesn't have a default value")],
-            ..Reply::default()
+            ..SqlReply::default()
         },
     );
-    locked.reply(
+    locked.set_reply(
         "SELECT oops",
-        Reply::error(1054, "Unknown column 'oops' in 'SELECT'"),
+        SqlReply::error(1054, "Unknown column 'oops' in 'SELECT'"),
     );
     drop(locked);
     world
 }
 
-fn galera() -> Shared {
-    with(Cluster::galera("shop", "db", 3))
+fn galera() -> SharedWorld {
+    with(SimCluster::galera("shop", "db", 3))
 }
 
-fn replication() -> Shared {
-    with(Cluster::replication("shop", "db", 3))
+fn replication() -> SharedWorld {
+    with(SimCluster::replication("shop", "db", 3))
 }
 
-async fn sql(world: &Shared, args: &[&str]) -> (Run, Server) {
+async fn sql(world: &SharedWorld, args: &[&str]) -> (RunOutput, FakeApiServer) {
     let server = world.serve().await;
-    let ran = run(&server, &[&["sql", "-n", "shop"], args].concat()).await;
+    let ran = run_plugin(&server, &[&["sql", "-n", "shop"], args].concat()).await;
     (ran, server)
 }
 
-async fn text(world: &Shared, args: &[&str]) -> String {
+async fn text(world: &SharedWorld, args: &[&str]) -> String {
     let (ran, server) = sql(world, args).await;
     format!(
         "$ kubectl mariadb sql -n shop {}\n{}\n",
         args.join(" "),
-        ran.text(&server)
+        ran.snapshot_text(&server)
     )
 }
 
 /// The statements of users, and the pods that got them.
-fn asked(world: &Shared) -> Vec<(String, String)> {
+fn asked(world: &SharedWorld) -> Vec<(String, String)> {
     let own = |text: &str| {
         ["SELECT ROW_COUNT()", "SET SESSION", "SHOW WARNINGS", "DO ("]
             .iter()
@@ -93,14 +93,14 @@ async fn the_right_server_is_asked() {
         (galera(), &["sts/db"], "db-0"),
         (galera(), &["db", "--on", "db-1", "--write"], "db-1"),
         (
-            with(Cluster::replication("shop", "db", 1)),
+            with(SimCluster::replication("shop", "db", 1)),
             &["db", "--write"],
             "db-0",
         ),
     ] {
         let (ran, _server) = sql(&world, &[args, &["-e", "SELECT 1"]].concat()).await;
         assert_eq!(
-            (ran.exit, ran.stdout.as_str()),
+            (ran.exit_code, ran.stdout.as_str()),
             (0, "1\n1\n"),
             "{args:?}: {}",
             ran.stderr
@@ -156,31 +156,33 @@ async fn statements_come_from_stdin_too() {
         &["sql", "db", "-", "-n", "shop"],
         &["sql", "db", "-f", "-", "-n", "shop"],
     ] {
-        let ran = run_with(&server, args, "-- two\nSELECT 1;\nSELECT 1\n").await;
+        let ran = run_with_stdin(&server, args, "-- two\nSELECT 1;\nSELECT 1\n").await;
         assert_eq!(
-            (ran.exit, ran.stdout.as_str()),
+            (ran.exit_code, ran.stdout.as_str()),
             (0, "1\n1\n\n1\n1\n"),
             "{}",
             ran.stderr
         );
     }
-    let nothing = run_with(&server, &["sql", "db", "-n", "shop"], "-- nothing\n").await;
-    assert_eq!(nothing.exit, 2);
-    let missing = run(
+    let nothing = run_with_stdin(&server, &["sql", "db", "-n", "shop"], "-- nothing\n").await;
+    assert_eq!(nothing.exit_code, 2);
+    let missing = run_plugin(
         &server,
         &["sql", "db", "-n", "shop", "-f", "/nonexistent/x.sql"],
     )
     .await;
-    insta::assert_snapshot!("no_file", missing.text(&server));
+    insta::assert_snapshot!("no_file", missing.snapshot_text(&server));
 }
 
 #[tokio::test]
 async fn a_file_may_be_compressed_and_begin_like_a_dump() {
-    let (world, folder) = (replication(), tempfile::tempdir().unwrap());
-    let (server, file) = (world.serve().await, folder.path().join("dump"));
+    let world = replication();
+    let folder = tempfile::tempdir().unwrap();
+    let server = world.serve().await;
+    let file = folder.path().join("dump");
     let run_file = async |text: &str| {
         std::fs::write(&file, zstd::encode_all(text.as_bytes(), 1).unwrap()).unwrap();
-        run(
+        run_plugin(
             &server,
             &["sql", "db", "-n", "shop", "-f", file.to_str().unwrap()],
         )
@@ -204,7 +206,7 @@ async fn a_file_may_be_compressed_and_begin_like_a_dump() {
     ] {
         let refused = run_file(text).await;
         assert_eq!(
-            (refused.exit, refused.stdout.as_str()),
+            (refused.exit_code, refused.stdout.as_str()),
             (exit, ""),
             "{text}"
         );
@@ -225,9 +227,9 @@ async fn slips_are_refused_before_any_server_is_queried() {
         "system ls",
         "delimiter //\nSELECT 1; DROP TABLE users//",
     ] {
-        let ran = run(&server, &["sql", "db", "-n", "shop", "-e", statement]).await;
+        let ran = run_plugin(&server, &["sql", "db", "-n", "shop", "-e", statement]).await;
         assert_eq!(
-            (ran.exit, ran.stdout.as_str()),
+            (ran.exit_code, ran.stdout.as_str()),
             (5, ""),
             "{statement}: {}",
             ran.stderr
@@ -239,20 +241,20 @@ async fn slips_are_refused_before_any_server_is_queried() {
         );
     }
     for on in ["all", "replica"] {
-        let ran = run(
+        let ran = run_plugin(
             &server,
             &[
                 "sql", "db", "-n", "shop", "--write", "--on", on, "-e", "SELECT 1",
             ],
         )
         .await;
-        assert_eq!(ran.exit, 5, "{}", ran.stderr);
+        assert_eq!(ran.exit_code, 5, "{}", ran.stderr);
     }
     for mistake in ["\\! ls", "SELECT 'open"] {
         assert_eq!(
-            run(&server, &["sql", "db", "-n", "shop", "-e", mistake])
+            run_plugin(&server, &["sql", "db", "-n", "shop", "-e", mistake])
                 .await
-                .exit,
+                .exit_code,
             2
         );
     }
@@ -265,7 +267,7 @@ async fn the_servers_own_mode_decides_what_a_text_is() {
     world.lock().sql_mode = "NO_BACKSLASH_ESCAPES";
     let trap = r"SELECT 'C:\' INTO OUTFILE 'x' -- '";
     let (ran, _server) = sql(&world, &["db", "-e", trap]).await;
-    assert_eq!(ran.exit, 5, "{}", ran.stderr);
+    assert_eq!(ran.exit_code, 5, "{}", ran.stderr);
     assert_eq!(asked(&world), []);
 }
 
@@ -279,7 +281,11 @@ async fn a_server_that_cannot_be_chosen_is_named() {
     shown += &text(&replication(), &["db", "--on", "db-9", "-e", "SELECT 1"]).await;
     shown += &text(&galera(), &["db", "--on", "replica", "-e", "SELECT 1"]).await;
     let split = galera();
-    split.lock().cluster("db").as_galera().cut(&[&[0, 1], &[2]]);
+    split
+        .lock()
+        .cluster("db")
+        .as_galera()
+        .partition_network(&[&[0, 1], &[2]]);
     split.lock().cluster("db").as_galera().pc_bootstrap(2);
     shown += &text(&split, &["db", "-e", "SELECT 1"]).await;
     let two = replication();
@@ -291,7 +297,7 @@ async fn a_server_that_cannot_be_chosen_is_named() {
         .read_only = false;
     shown += &text(&two, &["db", "-e", "SELECT 1"]).await;
     let silent = replication();
-    silent.lock().cluster("db").member(0).exec = ExecState::Hangs;
+    silent.lock().cluster("db").member(0).exec = ExecBehavior::Hangs;
     shown += &text(&silent, &["db", "--pod-timeout", "300ms", "-e", "SELECT 1"]).await;
     shown += &text(
         &silent,
@@ -306,9 +312,9 @@ async fn a_server_that_cannot_be_chosen_is_named() {
         ],
     )
     .await;
-    let several = World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::replication("shop", "users", 3),
+    let several = World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::replication("shop", "users", 3),
     ]);
     shown += &text(&several, &["-e", "SELECT 1"]).await;
     insta::assert_snapshot!("no_server", shown);
@@ -329,31 +335,33 @@ async fn every_way_to_fail_has_its_sentence() {
     .await;
     let lost = replication();
     lost.lock()
-        .reply("SELECT long", Reply::then(Then::ServerLost));
+        .set_reply("SELECT long", SqlReply::ending(StatementEnding::ServerLost));
     shown += &text(&lost, &["db", "-e", "SELECT long"]).await;
     let cut = replication();
-    cut.lock()
-        .reply("SELECT long", Reply::then(Then::ConnectionLost));
+    cut.lock().set_reply(
+        "SELECT long",
+        SqlReply::ending(StatementEnding::ConnectionLost),
+    );
     let (ran, server) = sql(&cut, &["db", "-e", "SELECT long"]).await;
-    assert_eq!(ran.exit, 1);
+    assert_eq!(ran.exit_code, 1);
     assert!(
         ran.stderr
             .contains("the statement may or may not have run to its end"),
         "{}",
-        ran.text(&server)
+        ran.snapshot_text(&server)
     );
     for words in [
-        Sql::Refuses(
+        SqlBehavior::Refuses(
             "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)",
         ),
-        Sql::NoClient,
+        SqlBehavior::NoClient,
     ] {
         let refused = replication();
         refused.lock().cluster("db").member(0).sql = words;
         shown += &text(&refused, &["--on", "db-0", "-e", "SELECT 1"]).await;
     }
     let forbidden = replication();
-    forbidden.lock().denied.insert("get pods/exec");
+    forbidden.lock().denied_permissions.insert("get pods/exec");
     shown += &text(&forbidden, &["db", "-e", "SELECT 1"]).await;
     shown += &text(
         &replication(),
@@ -385,11 +393,11 @@ async fn a_password_from_a_secret_goes_over_stdin_only() {
         "-o",
         "json",
     ];
-    let ran = run(&server, &args).await;
-    assert_eq!(ran.exit, 0, "{}", ran.stderr);
+    let ran = run_plugin(&server, &args).await;
+    assert_eq!(ran.exit_code, 0, "{}", ran.stderr);
     assert_eq!(world.lock().accounts, ["eve"]);
     // Without an account it is root's, for the check and for the statements.
-    world.lock().cluster("db").member(0).sql = Sql::Wants("hush-hush");
+    world.lock().cluster("db").member(0).sql = SqlBehavior::RequiresPassword("hush-hush");
     let args = [
         "sql",
         "db",
@@ -400,8 +408,8 @@ async fn a_password_from_a_secret_goes_over_stdin_only() {
         "-e",
         "SELECT 1",
     ];
-    assert_eq!(run(&server, &args).await.stdout, "1\n1\n");
-    assert!(!format!("{}{}{}", ran.stdout, ran.stderr, server.log().text()).contains("hush"));
+    assert_eq!(run_plugin(&server, &args).await.stdout, "1\n1\n");
+    assert!(!format!("{}{}{}", ran.stdout, ran.stderr, server.log().render()).contains("hush"));
     let args = [
         "sql",
         "db",
@@ -412,12 +420,16 @@ async fn a_password_from_a_secret_goes_over_stdin_only() {
         "-e",
         "SELECT 1",
     ];
-    let missing = run(&server, &args).await;
-    world.lock().denied.insert("get secrets");
-    let forbidden = run(&server, &args).await;
+    let missing = run_plugin(&server, &args).await;
+    world.lock().denied_permissions.insert("get secrets");
+    let forbidden = run_plugin(&server, &args).await;
     insta::assert_snapshot!(
         "secrets",
-        format!("{}\n{}", missing.text(&server), forbidden.text(&server))
+        format!(
+            "{}\n{}",
+            missing.snapshot_text(&server),
+            forbidden.snapshot_text(&server)
+        )
     );
 }
 
@@ -426,27 +438,27 @@ async fn all_servers_answer_side_by_side() {
     let world = replication();
     for (pod, value) in [("db-0", "OFF"), ("db-1", "ON"), ("db-2", "ON")] {
         let mut locked = world.lock();
-        locked.reply_of(
+        locked.set_pod_reply(
             pod,
             "SELECT @@read_only r, 7 same",
-            Reply::rows(&["r", "same"], &[&[Some(value), Some("7")]]),
+            SqlReply::rows(&["r", "same"], &[&[Some(value), Some("7")]]),
         );
         let status: &[&[Option<&str>]] =
             &[&[Some("Threads"), Some("3")], &[Some("Mode"), Some(value)]];
-        locked.reply_of(
+        locked.set_pod_reply(
             pod,
             "SHOW STATUS",
-            Reply::rows(&["Variable_name", "Value"], status),
+            SqlReply::rows(&["Variable_name", "Value"], status),
         );
         let note = if pod == "db-2" { None } else { Some("NULL") };
         let rows: &[&[Option<&str>]] = &[
             &[Some("1"), Some("a"), Some("x")],
             &[Some("2"), Some("b"), note],
         ];
-        locked.reply_of(
+        locked.set_pod_reply(
             pod,
             "SELECT * FROM t",
-            Reply::rows(&["id", "name", "note"], rows),
+            SqlReply::rows(&["id", "name", "note"], rows),
         );
     }
     let args = [
@@ -462,7 +474,7 @@ async fn all_servers_answer_side_by_side() {
         &["db", "--on", "all", "-e", "SELECT * FROM t", "-o", "json"],
     )
     .await;
-    world.lock().cluster("db").member(2).exec = ExecState::Hangs;
+    world.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;
     shown += &text(
         &world,
         &[
@@ -490,13 +502,13 @@ async fn a_closed_output_is_a_failure_only_if_changes_were_not_run() {
             1,
         ),
     ] {
-        let running = start(
+        let running = start_plugin(
             &server,
             &[&["sql", "-n", "shop", "db"], args].concat(),
             false,
         );
         running.close_stdout();
-        let ran = running.end().await;
-        assert_eq!(ran.exit, exit, "{}", ran.stderr);
+        let ran = running.wait_for_exit().await;
+        assert_eq!(ran.exit_code, exit, "{}", ran.stderr);
     }
 }

@@ -1,27 +1,28 @@
-//! `status`, the whole program in this process against the model world: its output, its exit code, its requests.
+//! `status`, the whole program in this process against the model world: its output, its exit code,
+//! its requests.
 
 use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::program::run;
-use crate::support::server::{Answer, Server};
-use crate::support::terminal::{PROGRAM, Terminal};
-use crate::support::world::{Cluster, ExecState, Pod, Sql, World};
+use crate::support::program::run_plugin;
+use crate::support::server::{FakeApiServer, FakeResponse};
+use crate::support::terminal::{PLUGIN_BINARY, PseudoTerminal};
+use crate::support::world::{ExecBehavior, PodState, SimCluster, SqlBehavior, World};
 
-async fn shown(world: impl IntoIterator<Item = Cluster>, args: &[&str]) -> String {
-    let server = World::with(world).serve().await;
-    run(&server, args).await.text(&server)
+async fn shown(world: impl IntoIterator<Item = SimCluster>, args: &[&str]) -> String {
+    let server = World::with_clusters(world).serve().await;
+    run_plugin(&server, args).await.snapshot_text(&server)
 }
 
-fn galera(change: impl FnOnce(&mut Cluster)) -> [Cluster; 1] {
-    let mut cluster = Cluster::galera("shop", "db", 3);
+fn galera(change: impl FnOnce(&mut SimCluster)) -> [SimCluster; 1] {
+    let mut cluster = SimCluster::galera("shop", "db", 3);
     change(&mut cluster);
     [cluster]
 }
 
-fn replication(change: impl FnOnce(&mut Cluster)) -> [Cluster; 1] {
-    let mut cluster = Cluster::replication("shop", "db", 3);
+fn replication(change: impl FnOnce(&mut SimCluster)) -> [SimCluster; 1] {
+    let mut cluster = SimCluster::replication("shop", "db", 3);
     change(&mut cluster);
     [cluster]
 }
@@ -34,20 +35,28 @@ async fn healthy_clusters_exit_0() {
     insta::assert_snapshot!("replication", shown(replication(|_| {}), STATUS).await);
     insta::assert_snapshot!(
         "single",
-        shown([Cluster::replication("shop", "db", 1)], STATUS).await
+        shown([SimCluster::replication("shop", "db", 1)], STATUS).await
     );
 }
 
 #[tokio::test]
 async fn table_json_and_yaml_say_the_same() {
-    let server = World::with(galera(|cluster| cluster.as_galera().disconnect(2)))
+    let server = World::with_clusters(galera(|cluster| cluster.as_galera().disconnect(2)))
         .serve()
         .await;
-    let table = run(&server, STATUS).await;
-    let json = run(&server, &[STATUS, &["-o", "json"]].concat()).await;
-    let yaml = run(&server, &[STATUS, &["-o", "yaml"]].concat()).await;
-    let jsonl = run(&server, &[STATUS, &["-o", "jsonl"]].concat()).await;
-    assert_eq!([table.exit, json.exit, yaml.exit, jsonl.exit], [3; 4]);
+    let table = run_plugin(&server, STATUS).await;
+    let json = run_plugin(&server, &[STATUS, &["-o", "json"]].concat()).await;
+    let yaml = run_plugin(&server, &[STATUS, &["-o", "yaml"]].concat()).await;
+    let jsonl = run_plugin(&server, &[STATUS, &["-o", "jsonl"]].concat()).await;
+    assert_eq!(
+        [
+            table.exit_code,
+            json.exit_code,
+            yaml.exit_code,
+            jsonl.exit_code
+        ],
+        [3; 4]
+    );
     let document: serde_json::Value = serde_json::from_str(&json.stdout).unwrap();
     let from_yaml: serde_json::Value = serde_saphyr::from_str(&yaml.stdout).unwrap();
     let from_line: serde_json::Value =
@@ -78,10 +87,10 @@ async fn table_json_and_yaml_say_the_same() {
 
 #[tokio::test]
 async fn a_split_brain_differs_from_a_network_partition() {
-    let cut = galera(|cluster| cluster.as_galera().cut(&[&[0, 1], &[2]]));
+    let cut = galera(|cluster| cluster.as_galera().partition_network(&[&[0, 1], &[2]]));
     insta::assert_snapshot!("cut", shown(cut, STATUS).await);
     let split = galera(|cluster| {
-        cluster.as_galera().cut(&[&[0, 1], &[2]]);
+        cluster.as_galera().partition_network(&[&[0, 1], &[2]]);
         cluster.as_galera().pc_bootstrap(2);
     });
     insta::assert_snapshot!("split_brain", shown(split, STATUS).await);
@@ -90,8 +99,8 @@ async fn a_split_brain_differs_from_a_network_partition() {
 #[tokio::test]
 async fn pods_that_cannot_be_asked_have_their_reasons() {
     let cluster = galera(|cluster| {
-        cluster.member(1).exec = ExecState::Hangs;
-        cluster.member(2).sql = Sql::Refuses(
+        cluster.member(1).exec = ExecBehavior::Hangs;
+        cluster.member(2).sql = SqlBehavior::Refuses(
             "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)",
         );
     });
@@ -101,7 +110,7 @@ async fn pods_that_cannot_be_asked_have_their_reasons() {
     );
     let cluster = galera(|cluster| {
         cluster.crash_loop(1);
-        cluster.member(2).pod = Pod::Pending("0/3 nodes are available");
+        cluster.member(2).pod = PodState::Pending("0/3 nodes are available");
     });
     insta::assert_snapshot!("down", shown(cluster, STATUS).await);
     insta::assert_snapshot!(
@@ -112,20 +121,32 @@ async fn pods_that_cannot_be_asked_have_their_reasons() {
 
 #[tokio::test]
 async fn missing_permissions_are_named_and_the_rest_is_shown() {
-    let world = World::with(galera(|_| {}));
-    world.lock().denied.extend(["get nodes", "list events"]);
+    let world = World::with_clusters(galera(|_| {}));
+    world
+        .lock()
+        .denied_permissions
+        .extend(["get nodes", "list events"]);
     let server = world.serve().await;
-    insta::assert_snapshot!("no_extras", run(&server, STATUS).await.text(&server));
-    world.lock().denied.extend(["get pods/exec"]);
+    insta::assert_snapshot!(
+        "no_extras",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
+    world.lock().denied_permissions.extend(["get pods/exec"]);
     insta::assert_snapshot!(
         "no_exec_permission",
-        run(&server, STATUS).await.text(&server)
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
     );
-    world.lock().denied.extend(["list pods"]);
-    insta::assert_snapshot!("no_pods_right", run(&server, STATUS).await.text(&server));
-    let json = run(&server, &[STATUS, &["-o", "json"]].concat()).await;
+    world.lock().denied_permissions.extend(["list pods"]);
+    insta::assert_snapshot!(
+        "no_pods_right",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
+    let json = run_plugin(&server, &[STATUS, &["-o", "json"]].concat()).await;
     let document: serde_json::Value = serde_json::from_str(&json.stdout).unwrap();
-    assert_eq!((json.exit, document["kind"].as_str()), (8, Some("Failure")));
+    assert_eq!(
+        (json.exit_code, document["kind"].as_str()),
+        (8, Some("Failure"))
+    );
 }
 
 #[tokio::test]
@@ -156,10 +177,10 @@ async fn a_deployment_is_named_where_no_set_is_found() {
         "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": "mariadb-pvc" } }],
     } });
     let deployment = json!({ "metadata": { "name": "blog", "namespace": "shop" }, "spec": { "selector": {}, "template": template } });
-    let server = Server::start(move |request| match request.path.rsplit('/').next() {
-        Some("deployments") => Answer::Json(json!({ "metadata": {}, "items": [deployment] })),
-        Some("blog" | "other") => Answer::error(404, "not found"),
-        _ => Answer::Json(json!({ "metadata": {}, "items": [] })),
+    let server = FakeApiServer::start(move |request| match request.path.rsplit('/').next() {
+        Some("deployments") => FakeResponse::Json(json!({ "metadata": {}, "items": [deployment] })),
+        Some("blog" | "other") => FakeResponse::error(404, "not found"),
+        _ => FakeResponse::Json(json!({ "metadata": {}, "items": [] })),
     })
     .await;
     let told =
@@ -171,9 +192,9 @@ async fn a_deployment_is_named_where_no_set_is_found() {
         &["restart"],
         &["galera", "grastate"],
     ] {
-        let run = run(&server, args).await;
+        let run = run_plugin(&server, args).await;
         assert!(
-            run.exit == 1 && run.stderr.contains(told),
+            run.exit_code == 1 && run.stderr.contains(told),
             "{args:?}: {}",
             run.stderr
         );
@@ -184,18 +205,18 @@ async fn a_deployment_is_named_where_no_set_is_found() {
             run.stderr
         );
     }
-    let other = run(&server, &["status", "other"]).await;
+    let other = run_plugin(&server, &["status", "other"]).await;
     assert!(
         other.stderr.contains("there is no StatefulSet other"),
         "{}",
         other.stderr
     );
-    let volumes = run(&server, &["pvc", "list"]).await;
+    let volumes = run_plugin(&server, &["pvc", "list"]).await;
     let text = (volumes.stdout + &volumes.stderr)
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ");
-    assert!(volumes.exit == 0 && text.contains(told), "{text}");
+    assert!(volumes.exit_code == 0 && text.contains(told), "{text}");
 }
 
 #[tokio::test]
@@ -214,12 +235,12 @@ async fn unknown_names() {
 #[tokio::test]
 async fn a_fleet_is_a_row_per_cluster_and_the_worst_exit_code() {
     let clusters = || {
-        let mut broken = Cluster::galera("shop", "db", 3);
+        let mut broken = SimCluster::galera("shop", "db", 3);
         broken.as_galera().disconnect(1);
         [
-            Cluster::replication("bank", "ledger", 2),
+            SimCluster::replication("bank", "ledger", 2),
             broken,
-            Cluster::replication("shop", "cache", 1),
+            SimCluster::replication("shop", "cache", 1),
         ]
     };
     insta::assert_snapshot!("fleet", shown(clusters(), &["status", "-A"]).await);
@@ -227,8 +248,10 @@ async fn a_fleet_is_a_row_per_cluster_and_the_worst_exit_code() {
         "fleet_names",
         shown(clusters(), &["status", "-n", "shop", "-o", "name"]).await
     );
-    let server = World::with(clusters()).serve().await;
-    let lines = run(&server, &["status", "-A", "-o", "jsonl"]).await.stdout;
+    let server = World::with_clusters(clusters()).serve().await;
+    let lines = run_plugin(&server, &["status", "-A", "-o", "jsonl"])
+        .await
+        .stdout;
     let kinds: Vec<String> = lines
         .lines()
         .map(|line| {
@@ -248,39 +271,39 @@ async fn an_api_server_that_answers_nothing_useful() {
         (429, "too many requests"),
         (500, "boom"),
     ] {
-        let server = Server::start(move |_| Answer::error(code, message)).await;
+        let server = FakeApiServer::start(move |_| FakeResponse::error(code, message)).await;
         insta::assert_snapshot!(
             format!("api_{code}"),
-            run(&server, STATUS).await.text(&server)
+            run_plugin(&server, STATUS).await.snapshot_text(&server)
         );
     }
-    let server = World::with(galera(|_| {}))
-        .serve_as(Server::builder().delay(Duration::from_secs(5)))
+    let server = World::with_clusters(galera(|_| {}))
+        .serve_with(FakeApiServer::builder().delay(Duration::from_secs(5)))
         .await;
-    let late = run(&server, &[STATUS, &["--request-timeout", "200ms"]].concat()).await;
-    insta::assert_snapshot!("api_late", late.text(&server));
+    let late = run_plugin(&server, &[STATUS, &["--request-timeout", "200ms"]].concat()).await;
+    insta::assert_snapshot!("api_late", late.snapshot_text(&server));
 }
 
 #[tokio::test]
 async fn a_managed_cluster_says_by_whom_and_does_without_what_may_not_be_read() {
-    let managed = || Cluster::replication("shop", "db", 3).managed();
+    let managed = || SimCluster::replication("shop", "db", 3).with_passive_operator();
     insta::assert_snapshot!("managed", shown([managed()], STATUS).await);
-    let world = World::with([managed()]);
+    let world = World::with_clusters([managed()]);
     world
         .lock()
-        .operators
+        .operator_images
         .push("r.example/mariadb-operator:25.10.4");
     let server = world.serve().await;
-    let known = run(&server, STATUS).await.stdout;
+    let known = run_plugin(&server, STATUS).await.stdout;
     assert!(
         known.contains("\nmanaged by mariadb-operator 25.10.4; ") && known.contains("MDB532"),
         "{known}"
     );
     world
         .lock()
-        .operators
+        .operator_images
         .push("r.example/mariadb-operator:26.10.1");
-    let json = run(&server, &[STATUS, &["-o", "json"]].concat())
+    let json = run_plugin(&server, &[STATUS, &["-o", "json"]].concat())
         .await
         .stdout;
     let document: serde_json::Value = serde_json::from_str(&json).unwrap();
@@ -296,8 +319,8 @@ async fn a_managed_cluster_says_by_whom_and_does_without_what_may_not_be_read() 
     let mut suspended = managed();
     suspended.operator().spec["suspend"] = true.into();
     insta::assert_snapshot!("managed_suspended", shown([suspended], STATUS).await);
-    let world = World::with([managed()]);
-    world.lock().denied.extend([
+    let world = World::with_clusters([managed()]);
+    world.lock().denied_permissions.extend([
         "get mariadbs",
         "list backups",
         "list physicalbackups",
@@ -305,17 +328,17 @@ async fn a_managed_cluster_says_by_whom_and_does_without_what_may_not_be_read() 
         "list deployments",
     ]);
     let server = world.serve().await;
-    let run = run(&server, STATUS).await;
-    assert_eq!(run.exit, 0);
-    insta::assert_snapshot!("managed_forbidden", run.text(&server));
+    let run = run_plugin(&server, STATUS).await;
+    assert_eq!(run.exit_code, 0);
+    insta::assert_snapshot!("managed_forbidden", run.snapshot_text(&server));
 }
 
 #[tokio::test]
 async fn an_object_of_the_operator_without_its_set_is_an_answer() {
     let on_paper = || {
-        let mut cluster = Cluster::galera("shop", "db", 3).managed();
-        cluster.operator().without_set = true;
-        cluster.operator().condition(
+        let mut cluster = SimCluster::galera("shop", "db", 3).with_passive_operator();
+        cluster.operator().is_set_missing = true;
+        cluster.operator().set_condition(
             "Ready",
             "False",
             "Failed",
@@ -330,9 +353,9 @@ async fn an_object_of_the_operator_without_its_set_is_an_answer() {
     );
     let others = || {
         [
-            Cluster::replication("bank", "ledger", 2),
+            SimCluster::replication("bank", "ledger", 2),
             on_paper(),
-            Cluster::replication("shop", "cache", 1),
+            SimCluster::replication("shop", "cache", 1),
         ]
     };
     insta::assert_snapshot!(
@@ -348,8 +371,10 @@ async fn an_object_of_the_operator_without_its_set_is_an_answer() {
         names.contains("\nmariadb.k8s.mariadb.com/db\nstatefulset.apps/cache\n"),
         "{names}"
     );
-    let server = World::with(others()).serve().await;
-    let lines = run(&server, &["status", "-A", "-o", "jsonl"]).await.stdout;
+    let server = World::with_clusters(others()).serve().await;
+    let lines = run_plugin(&server, &["status", "-A", "-o", "jsonl"])
+        .await
+        .stdout;
     let documents: Vec<serde_json::Value> = lines
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -367,28 +392,30 @@ async fn an_object_of_the_operator_without_its_set_is_an_answer() {
         (Some(false), Some("MDB525"))
     );
     assert_eq!(documents[3]["items"][0]["name"], "db");
-    let world = World::with(others());
+    let world = World::with_clusters(others());
     world
         .lock()
-        .denied
+        .denied_permissions
         .extend(["list mariadbs", "get mariadbs"]);
     let server = world.serve().await;
     insta::assert_snapshot!(
         "fleet_without_mariadbs_right",
-        run(&server, &["status", "-A"]).await.text(&server)
+        run_plugin(&server, &["status", "-A"])
+            .await
+            .snapshot_text(&server)
     );
     insta::assert_snapshot!(
         "name_without_mariadbs_right",
-        run(&server, STATUS).await.text(&server)
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
     );
     let plain = shown(
-        [Cluster::galera("shop", "db", 3)],
+        [SimCluster::galera("shop", "db", 3)],
         &["status", "mariadb/db", "-n", "shop"],
     )
     .await;
     insta::assert_snapshot!("not_a_mariadb", plain);
     let managed = shown(
-        [Cluster::galera("shop", "db", 3).managed()],
+        [SimCluster::galera("shop", "db", 3).with_passive_operator()],
         &["status", "mariadb/db", "-n", "shop"],
     )
     .await;
@@ -397,30 +424,34 @@ async fn an_object_of_the_operator_without_its_set_is_an_answer() {
 
 #[tokio::test]
 async fn a_password_comes_from_the_secret_that_is_named_and_goes_through_stdin_only() {
-    let world = World::with(galera(|_| {}));
+    let world = World::with_clusters(galera(|_| {}));
     let data = serde_json::json!({ "good": "aXQncyE=", "wrong": "bm8=", "empty": "" });
     let secret =
         serde_json::json!({ "metadata": { "name": "db-root", "namespace": "shop" }, "data": data });
     world.lock().secrets = vec![secret];
     for ordinal in 0..3 {
-        world.lock().cluster("db").member(ordinal).sql = Sql::Wants(r"it'\''s!");
+        world.lock().cluster("db").member(ordinal).sql = SqlBehavior::RequiresPassword(r"it'\''s!");
     }
     let server = world.serve().await;
-    let with =
-        async |secret: &str| run(&server, &[STATUS, &["--password-from", secret]].concat()).await;
-    insta::assert_snapshot!("no_password", run(&server, STATUS).await.text(&server));
+    let with = async |secret: &str| {
+        run_plugin(&server, &[STATUS, &["--password-from", secret]].concat()).await
+    };
+    insta::assert_snapshot!(
+        "no_password",
+        run_plugin(&server, STATUS).await.snapshot_text(&server)
+    );
     let good = with("secret/db-root:good").await;
-    assert_eq!(good.exit, 0, "{}", good.stdout);
+    assert_eq!(good.exit_code, 0, "{}", good.stdout);
     assert!(
         good.stdout.starts_with("Healthy: 3 of 3 members Synced"),
         "{}",
         good.stdout
     );
-    let text = server.log().text();
+    let text = server.log().render();
     assert!(!text.contains("it's!") && !text.contains("given"), "{text}");
     insta::assert_snapshot!(
         "wrong_password_from",
-        with("secret/db-root:wrong").await.text(&server)
+        with("secret/db-root:wrong").await.snapshot_text(&server)
     );
     for (secret, expected) in [
         (
@@ -437,22 +468,22 @@ async fn a_password_comes_from_the_secret_that_is_named_and_goes_through_stdin_o
         ),
     ] {
         let failed = with(secret).await;
-        assert_eq!(failed.exit, 1);
+        assert_eq!(failed.exit_code, 1);
         assert!(failed.stderr.contains(expected), "{}", failed.stderr);
     }
-    assert_eq!(with("hunter2").await.exit, 2);
+    assert_eq!(with("hunter2").await.exit_code, 2);
     assert_eq!(
-        run(
+        run_plugin(
             &server,
             &["status", "-A", "--password-from", "secret/db-root:good"]
         )
         .await
-        .exit,
+        .exit_code,
         2
     );
-    world.lock().denied.insert("get secrets");
+    world.lock().denied_permissions.insert("get secrets");
     let forbidden = with("secret/db-root:good").await;
-    assert_eq!(forbidden.exit, 8);
+    assert_eq!(forbidden.exit_code, 8);
     assert!(
         forbidden
             .stderr
@@ -464,22 +495,22 @@ async fn a_password_comes_from_the_secret_that_is_named_and_goes_through_stdin_o
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_password_that_no_container_knows_is_asked_for_at_a_terminal() {
-    let world = World::with(galera(|_| {}));
+    let world = World::with_clusters(galera(|_| {}));
     for ordinal in 0..3 {
-        world.lock().cluster("db").member(ordinal).sql = Sql::Wants(r"it'\''s!");
+        world.lock().cluster("db").member(ordinal).sql = SqlBehavior::RequiresPassword(r"it'\''s!");
     }
     let server = world.serve().await;
     let typed = async |args: &'static [&'static str], answer: &'static str, until: &'static str| {
         let kubeconfig = server.kubeconfig();
         let ended = tokio::task::spawn_blocking(move || {
-            let mut terminal = Terminal::of(PROGRAM, args, &kubeconfig);
-            terminal.wait("Password of the root account of db: ");
-            terminal.keys(answer);
-            terminal.wait(until);
+            let mut terminal = PseudoTerminal::with_program(PLUGIN_BINARY, args, &kubeconfig);
+            terminal.wait_for_text("Password of the root account of db: ");
+            terminal.send_keys(answer);
+            terminal.wait_for_text(until);
             if args.contains(&"-w") {
-                terminal.keys("q");
+                terminal.send_keys("q");
             }
-            terminal.exit()
+            terminal.wait_for_exit()
         });
         ended.await.unwrap()
     };
@@ -507,9 +538,9 @@ async fn a_password_that_no_container_knows_is_asked_for_at_a_terminal() {
         .await,
         0
     );
-    let text = server.log().text();
+    let text = server.log().render();
     assert!(!text.contains("it's!"), "{text}");
     // A document is read by a program, which cannot type a password.
-    let json = run(&server, &[STATUS, &["-o", "json"]].concat()).await;
-    assert_eq!(json.exit, 4);
+    let json = run_plugin(&server, &[STATUS, &["-o", "json"]].concat()).await;
+    assert_eq!(json.exit_code, 4);
 }

@@ -1,26 +1,26 @@
 //! `can-stop`, the whole program against the model world.
 
-use crate::support::program::{Run, start};
-use crate::support::world::{Cluster, Pod, Shared, World};
+use crate::support::program::{RunOutput, start_plugin};
+use crate::support::world::{PodState, SharedWorld, SimCluster, World};
 
-async fn asked(world: &Shared, args: &[&str]) -> Run {
+async fn asked(world: &SharedWorld, args: &[&str]) -> RunOutput {
     let server = world.serve().await;
-    start(&server, &[&["can-stop"], args].concat(), false)
-        .end()
+    start_plugin(&server, &[&["can-stop"], args].concat(), false)
+        .wait_for_exit()
         .await
 }
 
-fn galera(change: impl FnOnce(&mut Cluster)) -> Shared {
-    let mut cluster = Cluster::galera("shop", "db", 3);
+fn galera(change: impl FnOnce(&mut SimCluster)) -> SharedWorld {
+    let mut cluster = SimCluster::galera("shop", "db", 3);
     change(&mut cluster);
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
 #[tokio::test]
 async fn a_yes_takes_two_checks() {
     let run = asked(&galera(|_| {}), &["pod/db-1"]).await;
     assert_eq!(
-        (run.exit, run.stderr.as_str()),
+        (run.exit_code, run.stderr.as_str()),
         (
             0,
             "the first check allows it; the second one follows in 8 s\n"
@@ -38,7 +38,7 @@ async fn a_no_takes_one() {
         &["db-1"],
     )
     .await;
-    assert_eq!((run.exit, run.stderr.as_str()), (5, ""));
+    assert_eq!((run.exit_code, run.stderr.as_str()), (5, ""));
     insta::assert_snapshot!("no", run.stdout);
     let budget = asked(
         &galera(|cluster| cluster.disruptions_allowed = 0),
@@ -46,7 +46,7 @@ async fn a_no_takes_one() {
     )
     .await;
     assert!(
-        budget.exit == 5
+        budget.exit_code == 5
             && budget
                 .stdout
                 .contains("PodDisruptionBudget db allows no disruption now"),
@@ -54,36 +54,40 @@ async fn a_no_takes_one() {
         budget.stdout
     );
     let primary = asked(
-        &World::with([Cluster::replication("shop", "users", 3)]),
+        &World::with_clusters([SimCluster::replication("shop", "users", 3)]),
         &["users-0", "-o", "json"],
     )
     .await;
     let document: serde_json::Value = serde_json::from_str(&primary.stdout).unwrap();
-    assert_eq!((primary.exit, document["answer"].as_str()), (5, Some("no")));
+    assert_eq!(
+        (primary.exit_code, document["answer"].as_str()),
+        (5, Some("no"))
+    );
     assert_eq!(document["clusters"][0]["pods"][0]["role"], "primary");
 }
 
 #[tokio::test]
 async fn all_clusters_of_a_node_must_agree() {
-    // Every first pod is on n1: a Galera member, the primary of a set, and a pod that is down already.
-    let mut down = Cluster::galera("bank", "ledger", 3);
+    // Every first pod is on n1: a Galera member, the primary of a set, and a pod that is down
+    // already.
+    let mut down = SimCluster::galera("bank", "ledger", 3);
     down.as_galera().stop(0);
-    down.member(0).pod = Pod::Waiting {
+    down.member(0).pod = PodState::Waiting {
         reason: "CrashLoopBackOff",
         message: "",
     };
-    let world = World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::replication("shop", "users", 2),
+    let world = World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::replication("shop", "users", 2),
         down,
     ]);
     let run = asked(&world, &["--node", "n1"]).await;
-    assert_eq!(run.exit, 5);
+    assert_eq!(run.exit_code, 5);
     insta::assert_snapshot!("node", run.stdout);
     let zone = asked(&world, &["--zone", "zone-n1", "-o", "name"]).await;
-    assert_eq!((zone.exit, zone.stdout.as_str()), (5, ""));
+    assert_eq!((zone.exit_code, zone.stdout.as_str()), (5, ""));
     let one = asked(&world, &["--node", "n1", "-n", "bank"]).await;
-    assert_eq!(one.exit, 0, "{}", one.stdout);
+    assert_eq!(one.exit_code, 0, "{}", one.stdout);
     assert!(
         one.stdout.contains("only namespace bank was checked"),
         "{}",
@@ -96,7 +100,7 @@ async fn unknown_names_and_missing_permissions() {
     let world = galera(|_| {});
     world
         .lock()
-        .denied
+        .denied_permissions
         .extend(["list poddisruptionbudgets", "get persistentvolumes"]);
     for (args, exit, says) in [
         (
@@ -116,17 +120,21 @@ async fn unknown_names_and_missing_permissions() {
         (&["db-0", "--node", "n1"], 2, "cannot be used with"),
     ] {
         let run = asked(&world, args).await;
-        assert_eq!(run.exit, exit, "{args:?}: {}{}", run.stdout, run.stderr);
+        assert_eq!(
+            run.exit_code, exit,
+            "{args:?}: {}{}",
+            run.stdout, run.stderr
+        );
         assert!(run.stderr.contains(says), "{args:?}: {}", run.stderr);
     }
     let run = asked(&world, &["db-1"]).await;
-    assert_eq!(run.exit, 0, "{}", run.stdout);
+    assert_eq!(run.exit_code, 0, "{}", run.stdout);
     assert!(
         run.stdout
             .contains("? whether a PodDisruptionBudget allows it: you may not list"),
         "{}",
         run.stdout
     );
-    world.lock().denied.extend(["get pods/exec"]);
-    assert_eq!(asked(&world, &["db-1"]).await.exit, 8);
+    world.lock().denied_permissions.extend(["get pods/exec"]);
+    assert_eq!(asked(&world, &["db-1"]).await.exit_code, 8);
 }

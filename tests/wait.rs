@@ -1,7 +1,8 @@
-//! `wait` and `status --settled`, the whole program against the model world. Both make two checks eight seconds apart.
+//! `wait` and `status --settled`, the whole program against the model world. Both make two checks
+//! eight seconds apart.
 
-use crate::support::program::start;
-use crate::support::world::{Cluster, ExecState, Pod, World};
+use crate::support::program::start_plugin;
+use crate::support::world::{ExecBehavior, PodState, SimCluster, World};
 
 fn missing(stdout: &str) -> (serde_json::Value, u64) {
     let document: serde_json::Value = serde_json::from_str(stdout).unwrap();
@@ -13,11 +14,11 @@ fn missing(stdout: &str) -> (serde_json::Value, u64) {
 
 #[tokio::test]
 async fn it_ends_when_two_checks_agree() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().cluster("db").member(2).pod = Pod::Absent;
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world.lock().cluster("db").member(2).pod = PodState::Absent;
     world.lock().cluster("db").as_galera().stop(2);
     let server = world.serve().await;
-    let run = start(
+    let run = start_plugin(
         &server,
         &[
             "wait",
@@ -29,15 +30,17 @@ async fn it_ends_when_two_checks_agree() {
         ],
         false,
     );
-    run.says("waiting for synced and primary=db-2: db-2 does not respond: there is no pod db-2")
-        .await;
-    world.lock().cluster("db").member(2).pod = Pod::Running { ready: true };
+    run.wait_for_output(
+        "waiting for synced and primary=db-2: db-2 does not respond: there is no pod db-2",
+    )
+    .await;
+    world.lock().cluster("db").member(2).pod = PodState::Running { ready: true };
     world.lock().cluster("db").as_galera().start(2);
-    run.says("met in one check; a second one must confirm it")
+    run.wait_for_output("met in one check; a second one must confirm it")
         .await;
-    let run = run.end().await;
+    let run = run.wait_for_exit().await;
     assert_eq!(
-        (run.exit, missing(&run.stdout)),
+        (run.exit_code, missing(&run.stdout)),
         (0, (serde_json::json!([]), 0))
     );
     let document: serde_json::Value = serde_json::from_str(&run.stdout).unwrap();
@@ -54,8 +57,8 @@ async fn it_ends_when_two_checks_agree() {
 
 #[tokio::test]
 async fn a_deadline_ends_it_with_the_state() {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().cluster("db").member(2).exec = ExecState::Hangs;
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    world.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;
     let server = world.serve().await;
     let args = [
         "wait",
@@ -64,8 +67,8 @@ async fn a_deadline_ends_it_with_the_state() {
         "--timeout=1500ms",
         "--pod-timeout=300ms",
     ];
-    let run = start(&server, &args, false).end().await;
-    assert_eq!(run.exit, 6);
+    let run = start_plugin(&server, &args, false).wait_for_exit().await;
+    assert_eq!(run.exit_code, 6);
     assert!(
         run.stdout.starts_with("timed out: not healthy after 1."),
         "{}",
@@ -74,8 +77,8 @@ async fn a_deadline_ends_it_with_the_state() {
     // What is missing is the headline of the last check, which is printed once.
     assert!(run.stdout.contains(" s\n\nUnknown: "), "{}", run.stdout);
     assert!(run.stdout.contains("POD   ROLE"), "{}", run.stdout);
-    let json = start(&server, &[&args[..], &["-o", "json"]].concat(), false)
-        .end()
+    let json = start_plugin(&server, &[&args[..], &["-o", "json"]].concat(), false)
+        .wait_for_exit()
         .await;
     assert_eq!(missing(&json.stdout).1, 6);
 }
@@ -84,11 +87,11 @@ async fn a_deadline_ends_it_with_the_state() {
 async fn what_can_never_be_is_refused_at_once() {
     let clusters = || {
         [
-            Cluster::replication("shop", "one", 1),
-            Cluster::galera("shop", "db", 3),
+            SimCluster::replication("shop", "one", 1),
+            SimCluster::galera("shop", "db", 3),
         ]
     };
-    let server = World::with(clusters()).serve().await;
+    let server = World::with_clusters(clusters()).serve().await;
     for (args, exit, says) in [
         (
             &["wait", "one", "--for=synced"][..],
@@ -117,36 +120,40 @@ async fn what_can_never_be_is_refused_at_once() {
         ),
         (&["wait", "db"], 2, "--for <WHAT>"),
     ] {
-        let run = start(&server, args, false).end().await;
-        assert_eq!(run.exit, exit, "{args:?}: {}", run.stderr);
+        let run = start_plugin(&server, args, false).wait_for_exit().await;
+        assert_eq!(run.exit_code, exit, "{args:?}: {}", run.stderr);
         assert!(run.stderr.contains(says), "{args:?}: {}", run.stderr);
     }
 }
 
 #[tokio::test]
 async fn settled_compares_two_checks() {
-    let world = World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::replication("shop", "users", 2),
+    let world = World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::replication("shop", "users", 2),
     ]);
     let server = world.serve().await;
     let [still, fleet] = [
         &["status", "db", "--settled", "-o", "json"][..],
         &["status", "--settled"],
     ]
-    .map(|args| start(&server, args, false));
-    still.says("the second check follows in 8 s").await;
-    fleet.says("the second check follows in 8 s").await;
+    .map(|args| start_plugin(&server, args, false));
+    still
+        .wait_for_output("the second check follows in 8 s")
+        .await;
+    fleet
+        .wait_for_output("the second check follows in 8 s")
+        .await;
     world
         .lock()
         .cluster("users")
         .as_replication()
         .server(1)
         .read_only = false;
-    let still = still.end().await;
+    let still = still.wait_for_exit().await;
     let document: serde_json::Value = serde_json::from_str(&still.stdout).unwrap();
     assert_eq!(
-        (still.exit, document["settled"]["settled"].as_bool()),
+        (still.exit_code, document["settled"]["settled"].as_bool()),
         (0, Some(true)),
         "{document}"
     );
@@ -157,8 +164,8 @@ async fn settled_compares_two_checks() {
         "{}",
         still.stderr
     );
-    let fleet = fleet.end().await;
-    assert_eq!(fleet.exit, 4);
+    let fleet = fleet.wait_for_exit().await;
+    assert_eq!(fleet.exit_code, 4);
     assert!(
         fleet
             .stdout

@@ -1,48 +1,57 @@
-//! Watching the model world: changes are seen, nothing is requested twice, and broken connections are made again.
+//! Watching the model world: changes are seen, nothing is requested twice, and broken connections
+//! are made again.
 
 mod terminal;
 
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kubectl_mariadb::api::objects::get_stateful_set;
-use kubectl_mariadb::model::fact::{Fact, Why};
-use kubectl_mariadb::model::names::{Ordinal, Target};
-use kubectl_mariadb::model::snapshot::Snapshot;
-use kubectl_mariadb::observe::watch::{View, Watched, Watching};
-use kubectl_mariadb::observe::{self, Depth};
+use kubectl_mariadb::internal::api::get_stateful_set;
+use kubectl_mariadb::internal::model::{Fact, Ordinal, Snapshot, Target, Why};
+use kubectl_mariadb::internal::observe::{
+    ClusterWatch, ClustersView, ObserveOptions, WatchSelection, observe_cluster,
+};
 use kubectl_mariadb::process::Clock;
 
-use crate::support::program::start;
-use crate::support::server::Server;
-use crate::support::world::{Cluster, ExecState, Node, Pod, Shared, World};
+use crate::support::program::start_plugin;
+use crate::support::server::FakeApiServer;
+use crate::support::world::{ExecBehavior, NodeState, PodState, SharedWorld, SimCluster, World};
 
 const EVERY: Duration = Duration::from_millis(100);
 
-fn depth() -> Depth {
-    Depth {
-        exec: true,
+fn depth() -> ObserveOptions {
+    ObserveOptions {
+        should_exec: true,
         pod_timeout: Duration::from_millis(600),
         clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
     }
 }
 
-fn galera() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3)])
+fn galera() -> SharedWorld {
+    World::with_clusters([SimCluster::galera("shop", "db", 3)])
 }
 
-async fn watch(server: &Server, every: Duration) -> Watching {
-    let api = server.api().await;
+async fn watch(server: &FakeApiServer, every: Duration) -> ClusterWatch {
+    let api = server.connect().await;
     let set = get_stateful_set(&api, "shop", "db").await.unwrap();
-    Watching::start(&api, &Watched::one(&set), depth(), every)
+    ClusterWatch::start(
+        &api,
+        &WatchSelection::from_stateful_set(&set),
+        depth(),
+        every,
+    )
 }
 
 /// The next view of this kind.
-async fn until(watching: &mut Watching, what: &str, is: impl Fn(&View) -> bool) -> View {
+async fn until(
+    watching: &mut ClusterWatch,
+    what: &str,
+    is: impl Fn(&ClustersView) -> bool,
+) -> ClustersView {
     let mut last = None;
     let wanted = async {
         loop {
-            let view = watching.next().await;
+            let view = watching.next_view().await;
             if is(&view) {
                 return view;
             }
@@ -53,13 +62,13 @@ async fn until(watching: &mut Watching, what: &str, is: impl Fn(&View) -> bool) 
     wanted.unwrap_or_else(|_| panic!("never {what}: {last:#?}"))
 }
 
-fn only(view: &View) -> &Snapshot {
+fn only(view: &ClustersView) -> &Snapshot {
     assert_eq!(view.clusters.len(), 1);
     &view.clusters[0]
 }
 
-fn committed(seen: &Snapshot, ordinal: u32) -> Option<u64> {
-    seen.members[&Ordinal(ordinal)]
+fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
+    snapshot.members[&Ordinal(ordinal)]
         .server
         .known()
         .ok()?
@@ -69,14 +78,14 @@ fn committed(seen: &Snapshot, ordinal: u32) -> Option<u64> {
         .last_committed
 }
 
-fn why(seen: &Snapshot, ordinal: u32) -> Option<&Why> {
-    seen.members[&Ordinal(ordinal)].server.known().err()
+fn why(snapshot: &Snapshot, ordinal: u32) -> Option<&Why> {
+    snapshot.members[&Ordinal(ordinal)].server.known().err()
 }
 
-fn lists(server: &Server) -> usize {
+fn lists(server: &FakeApiServer) -> usize {
     server
         .log()
-        .text()
+        .render()
         .lines()
         .filter(|line| line.contains("limit=500"))
         .count()
@@ -86,16 +95,16 @@ fn lists(server: &Server) -> usize {
 async fn the_first_view_is_what_one_check_reads() {
     let server = galera().serve().await;
     let mut watching = watch(&server, EVERY).await;
-    let first = watching.next().await;
+    let first = watching.next_view().await;
     let target = Target {
         namespace: "shop".into(),
         name: "db".into(),
     };
-    let looked = observe::cluster(&server.api().await, &target, depth())
+    let looked = observe_cluster(&server.connect().await, &target, depth())
         .await
         .unwrap();
     assert_eq!(*only(&first), looked);
-    assert_eq!(first.lost, None);
+    assert_eq!(first.outage, None);
 }
 
 #[tokio::test]
@@ -103,16 +112,20 @@ async fn every_kind_of_change_is_a_new_view() {
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
-    watching.next().await;
+    watching.next_view().await;
     let before = lists(&server);
     world.lock().cluster("db").as_galera().write(0, 5);
     until(&mut watching, "what a server says", |view| {
         committed(only(view), 0) == Some(15)
     })
     .await;
-    world.lock().cluster("db").member(2).pod = Pod::Running { ready: false };
+    world.lock().cluster("db").member(2).pod = PodState::Running { ready: false };
     until(&mut watching, "a pod", |view| {
-        !only(view).members[&Ordinal(2)].pod.as_ref().unwrap().ready
+        !only(view).members[&Ordinal(2)]
+            .pod
+            .as_ref()
+            .unwrap()
+            .is_ready
     })
     .await;
     world.lock().cluster("db").partition = 2;
@@ -120,35 +133,40 @@ async fn every_kind_of_change_is_a_new_view() {
         format!("{:?}", only(view).objects.stateful_set.update_strategy).contains('2')
     })
     .await;
-    world.lock().cluster("db").member(1).claim_deleted = true;
-    let deleted = |view: &View| {
+    world.lock().cluster("db").member(1).is_claim_deleted = true;
+    let deleted = |view: &ClustersView| {
         only(view)
             .objects
             .claims
             .known()
             .unwrap()
             .iter()
-            .any(|claim| claim.deletion.is_some())
+            .any(|claim| claim.deletion_timestamp.is_some())
     };
     until(&mut watching, "a claim", deleted).await;
-    world.lock().nodes.insert("n2".into(), Node::Unresponsive);
-    let silent = |view: &View| format!("{:?}", only(view).objects.nodes).contains("Unresponsive");
+    world
+        .lock()
+        .nodes
+        .insert("n2".into(), NodeState::Unresponsive);
+    let silent =
+        |view: &ClustersView| format!("{:?}", only(view).objects.nodes).contains("Unresponsive");
     until(&mut watching, "a node", silent).await;
     world
         .lock()
         .cluster("db")
-        .warnings
+        .warning_events
         .push(("Pod/db-1".into(), "BackOff", "restarting"));
     until(&mut watching, "an event", |view| {
         only(view).objects.events.known().unwrap().len() == 1
     })
     .await;
     world.lock().cluster("db").scale(2);
-    let scaled = |view: &View| only(view).members.len() == 2 && committed(only(view), 0).is_some();
+    let scaled =
+        |view: &ClustersView| only(view).members.len() == 2 && committed(only(view), 0).is_some();
     until(&mut watching, "a pod less", scaled).await;
     world.lock().clusters.clear();
     until(&mut watching, "no cluster", |view| view.clusters.is_empty()).await;
-    assert_eq!(lists(&server), before, "{}", server.log().text());
+    assert_eq!(lists(&server), before, "{}", server.log().render());
 }
 
 #[tokio::test]
@@ -156,8 +174,9 @@ async fn an_idle_minute_asks_nothing_but_samples() {
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, Duration::from_secs(1)).await;
-    watching.next().await;
-    let (requests, samples) = (server.log().len(), world.samples());
+    watching.next_view().await;
+    let requests = server.log().len();
+    let samples = world.sample_count();
     tokio::time::pause();
     for _ in 0..60 {
         // A little more than a second: timers have whole milliseconds.
@@ -167,8 +186,8 @@ async fn an_idle_minute_asks_nothing_but_samples() {
             .await
             .unwrap();
     }
-    let sampled = world.samples() - samples;
-    assert_eq!(server.log().len(), requests, "{}", server.log().text());
+    let sampled = world.sample_count() - samples;
+    assert_eq!(server.log().len(), requests, "{}", server.log().render());
     assert!(
         (150..=186).contains(&sampled),
         "{sampled} samples of 3 pods in 60 s"
@@ -180,16 +199,20 @@ async fn a_version_that_was_forgotten_is_listed_anew() {
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
-    watching.next().await;
+    watching.next_view().await;
     let before = lists(&server);
     {
         let mut world = world.lock();
-        world.told.forget();
-        world.expiries += 1;
-        world.cluster("db").member(2).pod = Pod::Running { ready: false };
+        world.list_history.compact();
+        world.expiry_count += 1;
+        world.cluster("db").member(2).pod = PodState::Running { ready: false };
     }
     until(&mut watching, "the pod", |view| {
-        !only(view).members[&Ordinal(2)].pod.as_ref().unwrap().ready
+        !only(view).members[&Ordinal(2)]
+            .pod
+            .as_ref()
+            .unwrap()
+            .is_ready
     })
     .await;
     assert!(lists(&server) > before);
@@ -200,16 +223,17 @@ async fn broken_connections_are_made_again() {
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
-    watching.next().await;
-    world.lock().cuts += 1;
+    watching.next_view().await;
+    world.lock().disconnect_count += 1;
     {
         let mut world = world.lock();
         world.cluster("db").as_galera().write(0, 5);
-        world.cluster("db").member(2).pod = Pod::Running { ready: false };
+        world.cluster("db").member(2).pod = PodState::Running { ready: false };
     }
-    let back = |view: &View| {
-        let seen = only(view);
-        committed(seen, 0) == Some(15) && !seen.members[&Ordinal(2)].pod.as_ref().unwrap().ready
+    let back = |view: &ClustersView| {
+        let snapshot = only(view);
+        committed(snapshot, 0) == Some(15)
+            && !snapshot.members[&Ordinal(2)].pod.as_ref().unwrap().is_ready
     };
     until(&mut watching, "both again", back).await;
 }
@@ -219,30 +243,30 @@ async fn what_was_seen_last_stays_while_the_api_server_is_away() {
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
-    let first = watching.next().await;
+    let first = watching.next_view().await;
     {
         let mut world = world.lock();
-        world.down = Some((503, "the API server restarts"));
-        world.cuts += 1;
+        world.api_error = Some((503, "the API server restarts"));
+        world.disconnect_count += 1;
     }
-    let lost = until(&mut watching, "lost", |view| view.lost.is_some()).await;
+    let lost = until(&mut watching, "lost", |view| view.outage.is_some()).await;
     assert!(
-        lost.lost
+        lost.outage
             .as_ref()
             .unwrap()
-            .why
+            .reason
             .contains("the API server restarts"),
         "{:?}",
-        lost.lost
+        lost.outage
     );
     assert_eq!(only(&lost).members, only(&first).members);
     {
         let mut world = world.lock();
-        world.down = None;
+        world.api_error = None;
         world.cluster("db").as_galera().write(0, 5);
     }
     let back = until(&mut watching, "back", |view| {
-        view.lost.is_none() && committed(only(view), 0) == Some(15)
+        view.outage.is_none() && committed(only(view), 0) == Some(15)
     })
     .await;
     assert!((0..3).all(|ordinal| why(only(&back), ordinal).is_none()));
@@ -253,8 +277,8 @@ async fn a_pod_that_stops_responding_is_unknown_after_its_time_and_comes_back() 
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
-    watching.next().await;
-    world.lock().cluster("db").member(1).exec = ExecState::Hangs;
+    watching.next_view().await;
+    world.lock().cluster("db").member(1).exec = ExecBehavior::Hangs;
     let limit = depth().pod_timeout;
     let silent = until(&mut watching, "silent", |view| {
         why(only(view), 1) == Some(&Why::TimedOut(limit))
@@ -266,7 +290,7 @@ async fn a_pod_that_stops_responding_is_unknown_after_its_time_and_comes_back() 
         committed(only(view), 0) == Some(15) && why(only(view), 1).is_some()
     })
     .await;
-    world.lock().cluster("db").member(1).exec = ExecState::Answers;
+    world.lock().cluster("db").member(1).exec = ExecBehavior::Responds;
     until(&mut watching, "the pod again", |view| {
         committed(only(view), 1) == Some(15)
     })
@@ -278,31 +302,29 @@ async fn missing_permissions_leave_the_rest() {
     let world = galera();
     world
         .lock()
-        .denied
+        .denied_permissions
         .extend(["list events", "watch services", "get pods/exec"]);
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
     // On a busy machine a check may come before the response of a pod.
-    let answered = |view: &View| why(only(view), 0) != Some(&Why::NotAsked);
+    let answered = |view: &ClustersView| why(only(view), 0) != Some(&Why::NotAsked);
     let view = until(&mut watching, "an answer of db-0", answered).await;
-    let seen = only(&view);
+    let snapshot = only(&view);
     assert_eq!(
-        seen.objects.events,
+        snapshot.objects.events,
         Fact::Unknown(Why::Forbidden("list events in namespace shop".into()))
     );
-    assert_eq!(seen.objects.services.known().unwrap().len(), 2);
+    assert_eq!(snapshot.objects.services.known().unwrap().len(), 2);
     assert_eq!(
-        why(seen, 0),
+        why(snapshot, 0),
         Some(&Why::Forbidden("get pods/exec in namespace shop".into()))
     );
 }
 
 #[tokio::test]
 async fn without_a_required_permission_nothing_is_claimed() {
-    let (watch, wait) = (
-        &["status", "db", "-w"][..],
-        &["wait", "db", "--for=healthy"][..],
-    );
+    let watch = &["status", "db", "-w"][..];
+    let wait = &["wait", "db", "--for=healthy"][..];
     // The screen works without the status of the servers; `wait` requires it.
     for (right, commands) in [
         ("list pods", &[watch, wait][..]),
@@ -310,12 +332,12 @@ async fn without_a_required_permission_nothing_is_claimed() {
         ("get pods/exec", &[wait]),
     ] {
         let world = galera();
-        world.lock().denied.extend([right]);
+        world.lock().denied_permissions.extend([right]);
         let server = world.serve().await;
         for args in commands {
-            let run = start(&server, args, false).end().await;
+            let run = start_plugin(&server, args, false).wait_for_exit().await;
             assert_eq!(
-                (run.exit, run.stdout.as_str()),
+                (run.exit_code, run.stdout.as_str()),
                 (8, ""),
                 "{args:?} without {right}"
             );
@@ -333,36 +355,40 @@ async fn without_a_required_permission_nothing_is_claimed() {
 
 #[tokio::test]
 async fn a_fleet_grows_and_shrinks() {
-    let world = World::with([
-        Cluster::galera("shop", "db", 3),
-        Cluster::replication("bank", "ledger", 2),
+    let world = World::with_clusters([
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::replication("bank", "ledger", 2),
     ]);
     let server = world.serve().await;
-    let api = server.api().await;
-    let mut watching = Watching::start(
+    let api = server.connect().await;
+    let mut watching = ClusterWatch::start(
         &api,
-        &Watched::Many {
+        &WatchSelection::Many {
             namespace: None,
             labels: None,
         },
         depth(),
         EVERY,
     );
-    let names = |view: &View| {
+    let names = |view: &ClustersView| {
         view.clusters
             .iter()
-            .map(|seen| seen.target.to_string())
+            .map(|snapshot| snapshot.target.to_string())
             .collect::<Vec<_>>()
     };
-    assert_eq!(names(&watching.next().await), ["bank/ledger", "shop/db"]);
+    assert_eq!(
+        names(&watching.next_view().await),
+        ["bank/ledger", "shop/db"]
+    );
     world
         .lock()
         .clusters
-        .push(Cluster::replication("shop", "cache", 1));
-    let grown = |view: &View| {
+        .push(SimCluster::replication("shop", "cache", 1));
+    let grown = |view: &ClustersView| {
         view.clusters.len() == 3
-            && view.clusters.iter().all(|seen| {
-                seen.members
+            && view.clusters.iter().all(|snapshot| {
+                snapshot
+                    .members
                     .values()
                     .all(|member| member.server.known().is_ok())
             })
@@ -377,36 +403,39 @@ async fn a_fleet_grows_and_shrinks() {
 
 #[tokio::test]
 async fn more_pods_than_sessions_are_sampled_in_turns() {
-    let world =
-        World::with((0..12).map(|number| Cluster::galera("shop", &format!("db{number:02}"), 3)));
+    let world = World::with_clusters(
+        (0..12).map(|number| SimCluster::galera("shop", &format!("db{number:02}"), 3)),
+    );
     let server = world.serve().await;
-    let api = server.api().await;
-    let watched = Watched::Many {
+    let api = server.connect().await;
+    let watched = WatchSelection::Many {
         namespace: Some("shop".into()),
         labels: None,
     };
-    let mut watching = Watching::start(
+    let mut watching = ClusterWatch::start(
         &api,
         &watched,
-        Depth {
+        ObserveOptions {
             pod_timeout: Duration::from_secs(10),
             ..depth()
         },
         EVERY,
     );
     let began = std::time::Instant::now();
-    let first = watching.next().await;
-    assert!(first.clusters.iter().all(|seen| {
-        seen.members
+    let first = watching.next_view().await;
+    assert!(first.clusters.iter().all(|snapshot| {
+        snapshot
+            .members
             .values()
             .all(|member| member.server.known().is_ok())
     }));
-    // Ten checks a second: on a busy machine the first pods have their next turn before the last one has responded.
+    // Ten checks a second: on a busy machine the first pods have their next turn before the last
+    // one has responded.
     let turns = 1 + usize::try_from(began.elapsed().as_millis() / 3600).unwrap();
     assert!(
-        (36..=36 * turns + 1).contains(&world.samples()),
+        (36..=36 * turns + 1).contains(&world.sample_count()),
         "{} in {turns} turns",
-        world.samples()
+        world.sample_count()
     );
 }
 
@@ -414,17 +443,17 @@ async fn more_pods_than_sessions_are_sampled_in_turns() {
 async fn without_a_terminal_each_change_is_a_line() {
     let world = galera();
     let server = world.serve().await;
-    let run = start(&server, &["status", "db", "-w"], false);
-    run.says("shop/db Healthy: 3 of 3 members Synced in one primary component\n")
+    let run = start_plugin(&server, &["status", "db", "-w"], false);
+    run.wait_for_output("shop/db Healthy: 3 of 3 members Synced in one primary component\n")
         .await;
     world.lock().cluster("db").as_galera().disconnect(2);
-    run.says("db-2 Synced → Disconnected; db-2 member → no role; +MDB212 ")
+    run.wait_for_output("db-2 Synced → Disconnected; db-2 member → no role; +MDB212 ")
         .await;
     run.close_stdout();
-    world.lock().cluster("db").member(2).pod = Pod::Absent;
-    let run = run.end().await;
-    // Nothing else has changed: sequence numbers and times are no change. On a busy machine the members may be asked in the
-    // middle of it, and do not agree yet (MDB204).
+    world.lock().cluster("db").member(2).pod = PodState::Absent;
+    let run = run.wait_for_exit().await;
+    // Nothing else has changed: sequence numbers and times are no change. On a busy machine the
+    // members may be asked in the middle of it, and do not agree yet (MDB204).
     let changes = run.stdout.lines().filter(|line| !line.contains("+MDB204"));
     assert_eq!(changes.count(), 2, "{}", run.stdout);
     assert!(
@@ -438,15 +467,15 @@ async fn without_a_terminal_each_change_is_a_line() {
 async fn jsonl_is_a_document_for_each_change() {
     let world = galera();
     let server = world.serve().await;
-    let run = start(&server, &["status", "db", "-w", "-o", "jsonl"], false);
-    run.says("\"state\":\"healthy\"").await;
+    let run = start_plugin(&server, &["status", "db", "-w", "-o", "jsonl"], false);
+    run.wait_for_output("\"state\":\"healthy\"").await;
     {
         let mut world = world.lock();
-        world.down = Some((503, "away"));
-        world.cuts += 1;
+        world.api_error = Some((503, "away"));
+        world.disconnect_count += 1;
     }
-    run.says("\"lost\":{\"since\"").await;
-    world.lock().down = None;
+    run.wait_for_output("\"lost\":{\"since\"").await;
+    world.lock().api_error = None;
     for _ in 0..500 {
         if run.stdout().lines().count() == 3 {
             break;
@@ -454,8 +483,8 @@ async fn jsonl_is_a_document_for_each_change() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     run.close_stdout();
-    world.lock().cluster("db").member(2).pod = Pod::Absent;
-    let run = run.end().await;
+    world.lock().cluster("db").member(2).pod = PodState::Absent;
+    let run = run.wait_for_exit().await;
     let documents: Vec<serde_json::Value> = run
         .stdout
         .lines()
@@ -482,15 +511,15 @@ async fn jsonl_is_a_document_for_each_change() {
 async fn a_terminal_shows_a_screen_that_stays_and_q_ends_it_with_the_last_verdict() {
     let world = galera();
     let server = world.serve().await;
-    let run = start(&server, &["status", "db", "-w", "--color=never"], true);
-    run.says("q: end").await;
+    let run = start_plugin(&server, &["status", "db", "-w", "--color=never"], true);
+    run.wait_for_output("q: end").await;
     world.lock().cluster("db").as_galera().disconnect(2);
     // Before it the members may not agree yet, which is no error.
-    run.says("MDB212").await;
-    run.press(b'x');
-    run.press(b'q');
-    let run = run.end().await;
-    assert_eq!(run.exit, 3);
+    run.wait_for_output("MDB212").await;
+    run.press_key(b'x');
+    run.press_key(b'q');
+    let run = run.wait_for_exit().await;
+    assert_eq!(run.exit_code, 3);
     let (live, last) = run
         .stdout
         .split_once("\u{1b}[?1049l")
@@ -509,10 +538,10 @@ async fn a_terminal_shows_a_screen_that_stays_and_q_ends_it_with_the_last_verdic
 async fn forms_that_are_one_answer_are_refused_before_anything_is_asked() {
     let server = galera().serve().await;
     for form in ["json", "yaml", "name"] {
-        let run = start(&server, &["status", "-w", "-o", form], false)
-            .end()
+        let run = start_plugin(&server, &["status", "-w", "-o", form], false)
+            .wait_for_exit()
             .await;
-        assert_eq!((run.exit, run.stdout.as_str()), (2, ""));
+        assert_eq!((run.exit_code, run.stdout.as_str()), (2, ""));
         assert!(
             run.stderr
                 .starts_with(&format!("error: --watch cannot be used with -o {form}, ")),

@@ -1,10 +1,11 @@
-//! What users read has standard terms: screens, messages and help in the snapshots, pages, and descriptions in schemas.
+//! What users read has standard terms: screens, messages and help in the snapshots, pages, and
+//! descriptions in schemas.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::program::run;
-use crate::support::world::{Cluster, World};
+use crate::support::program::run_plugin;
+use crate::support::world::{SimCluster, World};
 
 /// Words of ours that say in a dialect what has a name, and what to write instead.
 const GLOSSARY: [(&str, &str); 20] = [
@@ -129,7 +130,7 @@ fn words_are_whole() {
 /// The arguments in `docs/k9s.yaml` are ones that the program understands.
 #[tokio::test]
 async fn the_plugin_for_k9s_shows_a_cluster() {
-    let server = World::with([Cluster::galera("shop", "db", 3)])
+    let server = World::with_clusters([SimCluster::galera("shop", "db", 3)])
         .serve()
         .await;
     let text =
@@ -146,14 +147,14 @@ async fn the_plugin_for_k9s_shows_a_cluster() {
     let args: Vec<String> = filled
         .filter(|arg| !["mariadb", "--context", "$CONTEXT", "--watch"].contains(&arg.as_str()))
         .collect();
-    let shown = run(
+    let shown = run_plugin(
         &server,
         &args.iter().map(String::as_str).collect::<Vec<_>>(),
     )
     .await;
     assert!(
-        shown.exit == 0 && shown.stdout.contains("shop/db"),
+        shown.exit_code == 0 && shown.stdout.contains("shop/db"),
         "{}",
-        shown.text(&server)
+        shown.snapshot_text(&server)
     );
 }

@@ -1,4 +1,5 @@
-//! A bare client: the connections, requests and bytes of `status`, and nothing done with the answers.
+//! A bare client: the connections, requests and bytes of `status`, and nothing done with the
+//! answers.
 
 use std::path::{Path, PathBuf};
 
@@ -10,8 +11,8 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::Request;
 use kube::core::params::{GetParams, ListParams};
 use kube::{Client, Config};
-use kubectl_mariadb::api::script::LOADER;
-use kubectl_mariadb::observe::probe::END;
+use kubectl_mariadb::internal::api::SCRIPT_LOADER_ARGV;
+use kubectl_mariadb::internal::observe::SAMPLE_END_LINE;
 use serde::{Deserialize, Serialize};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -90,12 +91,15 @@ async fn look(client: &Client, ask: &Ask, pod: &str) -> Result<()> {
     let params = AttachParams::default()
         .container(&ask.container)
         .stdin(true);
-    let request = Request::new(format!("/api/v1/namespaces/{}/pods", ask.namespace))
-        .exec(pod, LOADER, &params)?;
+    let request = Request::new(format!("/api/v1/namespaces/{}/pods", ask.namespace)).exec(
+        pod,
+        SCRIPT_LOADER_ARGV,
+        &params,
+    )?;
     let mut stream = client.connect(request).await?.into_stream();
     let input = [&[0], ask.script.as_bytes()].concat();
     stream.send(Message::binary(input)).await?;
-    let end = format!("{END}\n");
+    let end = format!("{SAMPLE_END_LINE}\n");
     let mut output = Vec::new();
     while let Some(message) = stream.next().await {
         if let Message::Binary(bytes) = message?

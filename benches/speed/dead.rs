@@ -8,15 +8,15 @@ use tokio::runtime::Runtime;
 use crate::measure::{median, time};
 use crate::place::Program;
 use crate::report::{Bar, Report};
-use crate::support::world::{Cluster, ExecState, World};
+use crate::support::world::{ExecBehavior, SimCluster, World};
 
 const RUNS: usize = 5;
 
 pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program) -> Result<()> {
     for (dead, seconds) in [(1, 1), (3, 1), (1, 3), (3, 3)] {
-        let mut cluster = Cluster::galera("shop", "db", 3);
-        (0..dead).for_each(|ordinal| cluster.member(ordinal).exec = ExecState::Hangs);
-        let server = runtime.block_on(World::with([cluster]).serve());
+        let mut cluster = SimCluster::galera("shop", "db", 3);
+        (0..dead).for_each(|ordinal| cluster.member(ordinal).exec = ExecBehavior::Hangs);
+        let server = runtime.block_on(World::with_clusters([cluster]).serve());
         let kubeconfig = server.kubeconfig();
         let timeout = format!("--pod-timeout={seconds}s");
         let run = || time(&mut program.status(&kubeconfig, &["db", &timeout]), &[3, 4]);

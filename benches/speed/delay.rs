@@ -19,8 +19,8 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Relays to `upstream` with half of `round_trip` in each direction. A new connection costs a whole round trip
-    /// before its first byte, as TCP's handshake does on a real path.
+    /// Relays to `upstream` with half of `round_trip` in each direction. A new connection costs a
+    /// whole round trip before its first byte, as TCP's handshake does on a real path.
     pub async fn start(upstream: String, round_trip: Duration) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;

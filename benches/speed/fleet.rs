@@ -12,8 +12,8 @@ use tokio::runtime::Runtime;
 use crate::measure::{Cost, best, cost, median};
 use crate::place::{Program, SEEN};
 use crate::report::{Bar, Report};
-use crate::support::world::{Cluster, World};
-use crate::support::{Answer, Request, Server};
+use crate::support::world::{SimCluster, World};
+use crate::support::{FakeApiServer, FakeResponse, Request};
 
 const SIZES: [u32; 3] = [50, 100, 200];
 const RUNS: usize = 5;
@@ -35,7 +35,8 @@ pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program) -> Res
         .map(|clusters| one_size(runtime, program, *clusters))
         .collect();
     let all = all?;
-    let (least, most) = (&all[0], &all[all.len() - 1]);
+    let least = &all[0];
+    let most = &all[all.len() - 1];
     for Figures {
         pods,
         lists,
@@ -87,11 +88,12 @@ pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program) -> Res
 }
 
 fn one_size(runtime: &Runtime, program: &Program, clusters: u32) -> Result<Figures> {
-    let fleet = (0..clusters)
-        .map(|number| Cluster::galera(&format!("shop-{}", number % 20), &format!("db{number}"), 3));
-    let world = World::with(fleet);
-    let server = runtime.block_on(Server::start(move |request| {
-        as_big_as_real(world.answer(request), request)
+    let fleet = (0..clusters).map(|number| {
+        SimCluster::galera(&format!("shop-{}", number % 20), &format!("db{number}"), 3)
+    });
+    let world = World::with_clusters(fleet);
+    let server = runtime.block_on(FakeApiServer::start(move |request| {
+        as_big_as_real(world.respond(request), request)
     }));
     let kubeconfig = server.kubeconfig();
     let mut lists = 0;
@@ -99,7 +101,7 @@ fn one_size(runtime: &Runtime, program: &Program, clusters: u32) -> Result<Figur
     for _ in 0..RUNS {
         let before = server
             .log()
-            .text()
+            .render()
             .lines()
             .filter(|line| is_list(line))
             .count();
@@ -113,7 +115,7 @@ fn one_size(runtime: &Runtime, program: &Program, clusters: u32) -> Result<Figur
         )?;
         lists = server
             .log()
-            .text()
+            .render()
             .lines()
             .filter(|line| is_list(line))
             .count()
@@ -150,21 +152,22 @@ fn first_row(program: &Program, kubeconfig: &Path) -> Result<f64> {
     Ok(taken.as_secs_f64())
 }
 
-/// Objects of the model world hold only what is read. Real ones are larger; these are sizes of those in the bed.
-fn as_big_as_real(answer: Answer, request: &Request) -> Answer {
+/// Objects of the model world hold only what is read. Real ones are larger; these are sizes of
+/// those in the bed.
+fn as_big_as_real(answer: FakeResponse, request: &Request) -> FakeResponse {
     let bytes = match request.path.rsplit('/').next() {
         Some("pods" | "statefulsets") => 9000,
         Some("nodes" | "endpointslices") => 4000,
         Some("persistentvolumeclaims" | "services" | "events") => 1500,
         _ => return answer,
     };
-    let Answer::Json(mut list) = answer else {
+    let FakeResponse::Json(mut list) = answer else {
         return answer;
     };
     for object in list["items"].as_array_mut().into_iter().flatten() {
         pad(object, bytes);
     }
-    Answer::Json(list)
+    FakeResponse::Json(list)
 }
 
 fn pad(object: &mut Value, bytes: usize) {

@@ -1,6 +1,7 @@
 //! The figures of `docs/performance.md`, measured in one run. Nothing here fails for being slow.
 //!
-//! `cargo bench` measures what needs no cluster; `cargo bed bench` measures everything. Words choose sections.
+//! `cargo bench` measures what needs no cluster; `cargo bed bench` measures everything. Words
+//! choose sections.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -11,9 +12,9 @@ use tokio::runtime::Runtime;
 
 use place::{Place, Program, SEEN};
 use report::{Bar, Report};
-use support::Server;
-use support::tls::Certificates;
-use support::world::{Cluster, World};
+use support::FakeApiServer;
+use support::tls::TestCertificates;
+use support::world::{SimCluster, World};
 
 mod backup;
 mod bare;
@@ -73,9 +74,10 @@ fn all(words: &[String]) -> Result<()> {
 
     if wanted("network") {
         report.section("A server in this process, TLS, behind a delaying relay");
-        let world = World::with([Cluster::galera("shop", "db", 3)]);
-        let server = runtime
-            .block_on(world.serve_as(Server::builder().tls(Certificates::for_name("127.0.0.1"))));
+        let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+        let server = runtime.block_on(
+            world.serve_with(FakeApiServer::builder().tls(TestCertificates::for_name("127.0.0.1"))),
+        );
         let place = runtime.block_on(Place::find(&server.kubeconfig(), "shop", "db"))?;
         network::measure(&mut report, &runtime, &program, &place)?;
         rounds(&mut report, &runtime, &program)?;
@@ -135,9 +137,9 @@ fn bed(runtime: &Runtime) -> Result<Option<Place>> {
 
 /// What is asked, as a slow server sees it.
 fn rounds(report: &mut Report, runtime: &Runtime, program: &Program) -> Result<()> {
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server =
-        runtime.block_on(world.serve_as(Server::builder().delay(Duration::from_millis(300))));
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    let server = runtime
+        .block_on(world.serve_with(FakeApiServer::builder().delay(Duration::from_millis(300))));
     measure::time(&mut program.status(&server.kubeconfig(), &["db"]), SEEN)?;
     let sizes: Vec<String> = server
         .log()

@@ -1,5 +1,5 @@
-//! Running whole processes, and comparing them with their neighbours in time: the machine may be noisy, a ratio of neighbours
-//! is less so.
+//! Running whole processes, and comparing them with their neighbours in time: the machine may be
+//! noisy, a ratio of neighbours is less so.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-/// How long one run of a whole process took, output thrown away. `codes` are the exit codes of a run that worked.
+/// How long one run of a whole process took, output thrown away. `codes` are the exit codes of a
+/// run that worked.
 pub fn time(command: &mut Command, codes: &[i32]) -> Result<Duration> {
     quiet(command);
     let start = Instant::now();
@@ -22,8 +23,8 @@ pub struct Cost {
     pub taken: Duration,
     /// On a CPU, of its first thread: the plugin has no other that works.
     pub busy: Duration,
-    /// Peak of its resident memory in bytes, as the kernel counts it for `/proc/PID/status` (`VmHWM`). Not `ru_maxrss`: that
-    /// one starts with the memory of the process that forked.
+    /// Peak of its resident memory in bytes, as the kernel counts it for `/proc/PID/status`
+    /// (`VmHWM`). Not `ru_maxrss`: that one starts with the memory of the process that forked.
     pub memory: u64,
 }
 
@@ -35,7 +36,8 @@ pub fn cost(command: &mut Command, codes: &[i32]) -> Result<Cost> {
         .spawn()
         .with_context(|| format!("{command:?} does not start"))?;
     let files = PathBuf::from(format!("/proc/{}", child.id()));
-    let (mut memory, mut busy) = (0, 0);
+    let mut memory = 0;
+    let mut busy = 0;
     let status = loop {
         if let Some(kib) = peak_memory(&std::fs::read_to_string(files.join("status"))?) {
             memory = kib * 1024;

@@ -56,10 +56,8 @@ pub fn measure(
     );
     for (distance, millis) in ROUND_TRIPS.iter().enumerate() {
         let turns = if distance == 0 { &near } else { &turns };
-        let (own, other) = (
-            1e3 * turns.median(status(distance)),
-            1e3 * turns.median(bare(distance)),
-        );
+        let own = 1e3 * turns.median(status(distance));
+        let other = 1e3 * turns.median(bare(distance));
         let what =
             format!("`status` {own:.0} ms, bare client {other:.0} ms, at {millis} ms round trip");
         report.line(

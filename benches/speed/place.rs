@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use kube::config::Kubeconfig;
-use kubectl_mariadb::api::connect::connect;
-use kubectl_mariadb::api::flags::ConnectionFlags;
-use kubectl_mariadb::model::names::Target;
-use kubectl_mariadb::observe::probe::{Observations, script};
-use kubectl_mariadb::observe::{self, Depth};
+use kubectl_mariadb::internal::api::{ConnectionFlags, connect};
+use kubectl_mariadb::internal::model::Target;
+use kubectl_mariadb::internal::observe::{
+    ObserveOptions, ProbeMode, observe_cluster, probe_script,
+};
 use kubectl_mariadb::process::Clock;
 use tempfile::TempDir;
 
@@ -25,7 +25,8 @@ pub const SEEN: &[i32] = &[0, 3];
 pub struct Program(pub PathBuf);
 
 impl Program {
-    /// `KUBECTL_MARIADB`, or the one cargo built for this benchmark: its dependencies have the features that tests need, too.
+    /// `KUBECTL_MARIADB`, or the one cargo built for this benchmark: its dependencies have the
+    /// features that tests need, too.
     pub fn find() -> Self {
         Self(std::env::var_os("KUBECTL_MARIADB").map_or_else(
             || env!("CARGO_BIN_EXE_kubectl-mariadb").into(),
@@ -73,16 +74,16 @@ impl Place {
             namespace: namespace.to_owned(),
             name: set.to_owned(),
         };
-        let depth = Depth {
-            exec: false,
+        let depth = ObserveOptions {
+            should_exec: false,
             pod_timeout: Duration::from_secs(10),
             clock: Clock::System,
         };
-        let seen = observe::cluster(&api, &target, depth)
+        let snapshot = observe_cluster(&api, &target, depth)
             .await
             .map_err(failed)?;
-        let layout = &seen.objects.stateful_set.layout;
-        let mut nodes: Vec<String> = seen
+        let layout = &snapshot.objects.stateful_set.layout;
+        let mut nodes: Vec<String> = snapshot
             .members
             .values()
             .filter_map(|member| member.pod.as_ref()?.node.clone())
@@ -93,12 +94,12 @@ impl Place {
             kubeconfig: kubeconfig.to_owned(),
             namespace: namespace.to_owned(),
             set: set.to_owned(),
-            container: layout.container.clone(),
-            script: script(layout, Observations::Once),
-            pods: seen
+            container: layout.server_container.clone(),
+            script: probe_script(layout, ProbeMode::Once),
+            pods: snapshot
                 .members
                 .keys()
-                .map(|ordinal| seen.pod_name(*ordinal))
+                .map(|ordinal| snapshot.pod_name(*ordinal))
                 .collect(),
             nodes,
         };
@@ -146,7 +147,8 @@ impl Far {
         let kubeconfig = dir.path().join("kubeconfig");
         std::fs::write(&kubeconfig, serde_json::to_vec(&config)?)?;
         let ask = dir.path().join("ask");
-        let (namespace, set) = (place.ask.namespace.clone(), place.ask.set.clone());
+        let namespace = place.ask.namespace.clone();
+        let set = place.ask.set.clone();
         Ask {
             kubeconfig: kubeconfig.clone(),
             ..place.ask.clone()

@@ -8,9 +8,9 @@ use tokio::runtime::Runtime;
 use crate::measure::{Turns, cost, median, time};
 use crate::place::{Place, Program, SEEN};
 use crate::report::{Bar, Report};
-use crate::support::Server;
-use crate::support::tls::Certificates;
-use crate::support::world::{Cluster, World};
+use crate::support::FakeApiServer;
+use crate::support::tls::TestCertificates;
+use crate::support::world::{SimCluster, World};
 
 const STARTS: usize = 50;
 const MB: f64 = 1e6;
@@ -45,9 +45,10 @@ pub fn measure(
         Bar::None,
     );
 
-    let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server = runtime
-        .block_on(world.serve_as(Server::builder().tls(Certificates::for_name("127.0.0.1"))));
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
+    let server = runtime.block_on(
+        world.serve_with(FakeApiServer::builder().tls(TestCertificates::for_name("127.0.0.1"))),
+    );
     let fake = memory(|| program.status(&server.kubeconfig(), &["db"]))?;
     report.line(
         "peak memory of `status`, 3 pods, fake API server",

@@ -1,4 +1,5 @@
-//! One archive: the program, the licence, the manual pages, the bill of materials. The same files give the same bytes.
+//! One archive: the program, the licence, the manual pages, the bill of materials. The same files
+//! give the same bytes.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -164,7 +165,8 @@ mod tests {
                 )
                 .unwrap()
             };
-            let (first, again) = (pack("first"), pack("again"));
+            let first = pack("first");
+            let again = pack("again");
             assert_eq!(first.sha256, again.sha256, "{platform}");
             let mut names = Vec::new();
             if platform.os == Os::Windows {

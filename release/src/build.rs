@@ -1,4 +1,5 @@
-//! Building the program for other platforms, with cargo-zigbuild: zig is C compiler and linker for all of them.
+//! Building the program for other platforms, with cargo-zigbuild: zig is C compiler and linker for
+//! all of them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,7 +20,8 @@ pub enum Built {
 /// Builds for release, in the folder that cargo builds in.
 ///
 /// # Errors
-/// A missing tool or standard library, with the command that brings it; cargo's own, which has said why.
+/// A missing tool or standard library, with the command that brings it; cargo's own, which has said
+/// why.
 pub fn build(platform: Platform, folder: &Path) -> Result<Built> {
     ensure!(
         has_standard_library(platform)?,

@@ -1,4 +1,5 @@
-//! What users install: an archive for each platform, with licence and bill of materials, and krew's manifest of them.
+//! What users install: an archive for each platform, with licence and bill of materials, and krew's
+//! manifest of them.
 
 pub mod archive;
 pub mod build;

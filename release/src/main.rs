@@ -13,8 +13,8 @@ use release::manifest::{self, NOWHERE};
 use release::materials;
 use release::platform::{ALL, Platform};
 
-/// Makes the archives of a release in target/archives: the program, LICENSE and bill of materials for each platform,
-/// their checksums, and krew's manifest of them
+/// Makes the archives of a release in target/archives: the program, LICENSE and bill of materials
+/// for each platform, their checksums, and krew's manifest of them
 #[derive(Parser)]
 #[command(name = "cargo archive")]
 struct Args {

@@ -1,4 +1,5 @@
-//! krew's manifest. `krew-manifest.yaml` of the repository is the same with addresses and checksums of no release.
+//! krew's manifest. `krew-manifest.yaml` of the repository is the same with addresses and checksums
+//! of no release.
 
 use std::fmt::Write as _;
 
@@ -68,7 +69,8 @@ fn head(url: &str) -> String {
 
 fn entry(platform: Platform, url: &str, sha256: &str) -> String {
     let Platform { os, arch, .. } = platform;
-    let (program, archive) = (platform.program(), platform.archive());
+    let program = platform.program();
+    let archive = platform.archive();
     let mut text = String::new();
     let url = url.trim_end_matches('/');
     let _ = write!(

@@ -1,4 +1,5 @@
-//! The bill of materials: which crates are in the program, from what cargo resolved for its platform. CycloneDX 1.5.
+//! The bill of materials: which crates are in the program, from what cargo resolved for its
+//! platform. CycloneDX 1.5.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;

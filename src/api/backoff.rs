@@ -1,57 +1,46 @@
-//! Pauses between attempts. They increase, and are random, so that clients do not retry at the same moment.
+//! Pauses between attempts. They increase, and are random, so that clients do not retry at the same
+//! moment.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
-/// Doubles from `first` to `longest`; each pause is between half of that and all of it.
+/// Exponential backoff with jitter. The delay doubles from `initial_delay` to `max_delay`; each
+/// actual delay is between half of that and all of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
-    first: Duration,
-    next: Duration,
-    longest: Duration,
+    initial_delay: Duration,
+    current_delay: Duration,
+    max_delay: Duration,
 }
 
 impl Backoff {
     #[must_use]
-    pub const fn new(first: Duration, longest: Duration) -> Self {
+    pub const fn new(initial_delay: Duration, max_delay: Duration) -> Self {
         Self {
-            first,
-            next: first,
-            longest,
+            initial_delay,
+            current_delay: initial_delay,
+            max_delay,
         }
     }
 
-    /// The pause before the next attempt.
-    pub fn pause(&mut self) -> Duration {
-        let whole = self.next;
-        self.next = (whole * 2).min(self.longest);
-        whole / 2 + (whole / 2).mul_f64(random())
+    /// Returns the delay before the next attempt, and doubles the one after it.
+    pub fn next_delay(&mut self) -> Duration {
+        let full_delay = self.current_delay;
+        self.current_delay = (full_delay * 2).min(self.max_delay);
+        full_delay / 2 + (full_delay / 2).mul_f64(random_fraction())
     }
 
-    /// An attempt has succeeded: the next pause is short again.
+    /// Returns to the initial delay, after an attempt has succeeded.
     pub const fn reset(&mut self) {
-        self.next = self.first;
+        self.current_delay = self.initial_delay;
     }
 }
 
-/// From 0 to 1. The keys of the standard library's hash maps are random enough for this.
-pub fn random() -> f64 {
+/// A random number from 0 to 1. The keys of the standard library's hash maps are random enough for
+/// jitter.
+pub fn random_fraction() -> f64 {
     f64::from(RandomState::new().build_hasher().finish() as u32) / f64::from(u32::MAX)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pauses_grow_up_to_the_longest_and_start_small_after_a_success() {
-        let (first, longest) = (Duration::from_millis(100), Duration::from_millis(350));
-        let mut backoff = Backoff::new(first, longest);
-        for whole in [100, 200, 350, 350] {
-            let pause = backoff.pause().as_millis();
-            assert!((whole / 2..=whole).contains(&pause), "{pause} of {whole}");
-        }
-        backoff.reset();
-        assert!(backoff.pause() <= first);
-    }
-}
+mod tests;

@@ -1,6 +1,8 @@
-//! The websocket of an exec: binary messages whose first byte names a stream (`v4.channel.k8s.io`, `v5.channel.k8s.io`).
+//! The websocket of an exec: binary messages whose first byte names a stream (`v4.channel.k8s.io`,
+//! `v5.channel.k8s.io`).
 //!
-//! This replaces kube's `AttachedProcess`, which hangs if output is not read, if the connection is reset, and if stdin is dropped.
+//! This replaces kube's `AttachedProcess`, which hangs if output is not read, if the connection is
+//! reset, and if stdin is dropped.
 
 use futures::{SinkExt as _, StreamExt as _};
 use kube::Client;
@@ -12,170 +14,183 @@ use tokio_tungstenite::tungstenite::{Bytes, Error as SocketError, Message};
 
 use crate::model::fact::Why;
 
-use super::trouble::Trouble;
+use super::error::ApiError;
 use super::{Api, ApiRequest, PodRef};
 
 pub(super) mod duplex;
 
-const STDIN: u8 = 0;
-const STDOUT: u8 = 1;
-const STDERR: u8 = 2;
-const STATUS: u8 = 3;
-/// v5 only: the stream named in the next byte ends here.
-const CLOSE: u8 = 255;
-/// The limit that API server and kubelet use themselves.
-const CHUNK: usize = 32 * 1024;
+const STDIN_STREAM: u8 = 0;
+const STDOUT_STREAM: u8 = 1;
+const STDERR_STREAM: u8 = 2;
+const STATUS_STREAM: u8 = 3;
+/// The first byte of a message that closes the stream named in its second byte (protocol v5 only).
+const CLOSE_STREAM_MARKER: u8 = 255;
+/// Maximum payload of one message; the API server and the kubelet use the same limit.
+const MAX_MESSAGE_BYTES: usize = 32 * 1024;
 
-type Socket = WebSocketStream<hyper_util::rt::TokioIo<hyper::upgrade::Upgraded>>;
+type ExecSocket = WebSocketStream<hyper_util::rt::TokioIo<hyper::upgrade::Upgraded>>;
 
 /// An exec that was accepted by the API server.
 pub(super) struct ExecChannel {
-    socket: Socket,
-    /// v5: stdin can be ended without closing everything.
-    can_end_stdin: bool,
+    socket: ExecSocket,
+    /// Whether stdin can be closed without closing the connection (protocol v5).
+    can_close_stdin: bool,
 }
 
-/// A part of what the command returns.
-pub(super) enum Arrival {
+/// A message from a running exec: some of its output, or its final status.
+pub(super) enum ExecMessage {
     Stdout(Bytes),
     Stderr(Bytes),
-    Ended(ChannelEnd),
+    Ended(ExecFinalStatus),
 }
 
-/// The status frame.
+/// How an exec ended, according to its status frame.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum ChannelEnd {
+pub(super) enum ExecFinalStatus {
     Exited(i32),
-    /// The message of the container runtime or the API server. `never_ran`: the command was not started.
+    /// The container runtime or the API server reported an error instead of an exit code.
     Error {
-        words: String,
-        never_ran: bool,
+        message: String,
+        has_not_run: bool,
     },
 }
 
 /// Why an exec was refused.
-pub(super) struct NotOpened {
+pub(super) struct ExecOpenError {
     pub why: Why,
     /// The command was certainly not run.
-    pub never_ran: bool,
+    pub has_not_run: bool,
 }
 
 impl ExecChannel {
     /// Requests the exec, and waits for the upgrade. The caller sets a time limit.
-    pub(super) async fn open(api: &Api, pod: &PodRef, argv: &[&str]) -> Result<Self, NotOpened> {
-        let ask = ApiRequest {
+    pub(super) async fn open(
+        api: &Api,
+        pod: &PodRef,
+        argv: &[&str],
+    ) -> Result<Self, ExecOpenError> {
+        let api_request = ApiRequest {
             verb: "get",
             group: "/api/v1",
             resource: "pods/exec",
             namespace: Some(&pod.namespace),
             name: Some(&pod.name),
         };
-        let refused = |trouble: Trouble| NotOpened {
-            never_ran: never_ran(&trouble),
-            why: why(trouble, pod),
+        let to_open_error = |api_error: ApiError| ExecOpenError {
+            has_not_run: proves_command_did_not_run(&api_error),
+            why: why_from_api_error(api_error, pod),
         };
+
         let params = AttachParams {
             container: Some(pod.container.clone()),
             stdin: true,
             ..AttachParams::default()
         };
-        let request = Request::new(ask.path().map_err(refused)?).exec(
+        let request = Request::new(api_request.collection_path().map_err(to_open_error)?).exec(
             &pod.name,
             argv.iter().copied(),
             &params,
         );
         let request = request.map_err(|problem| {
-            refused(Trouble::from_kube(
-                &ask,
+            to_open_error(ApiError::from_kube(
+                &api_request,
                 &api.server,
                 kube::Error::BuildRequest(problem),
             ))
         })?;
-        let current = api.link.current().await;
-        let open = async |client: Client| {
+
+        let current = api.clients.active_client().await;
+        let connect = async |client: Client| {
             client
                 .connect(request.clone())
                 .await
-                .map_err(|problem| Trouble::from_kube(&ask, &api.server, problem))
+                .map_err(|problem| ApiError::from_kube(&api_request, &api.server, problem))
         };
-        let mut connection = open(current.client.clone()).await;
-        if let Err(trouble) = &connection
+        let mut connection = connect(current.client.clone()).await;
+        if let Err(api_error) = &connection
             && api
-                .has_another_credential(&ask, &current, trouble)
+                .renew_rejected_credential(&api_request, &current, api_error)
                 .await
-                .map_err(refused)?
+                .map_err(to_open_error)?
         {
-            connection = open(api.link.current().await.client).await;
+            connection = connect(api.clients.active_client().await.client).await;
         }
-        let connection = connection.map_err(refused)?;
+        let connection = connection.map_err(to_open_error)?;
+
         Ok(Self {
-            can_end_stdin: connection.supports_stream_close(),
+            can_close_stdin: connection.supports_stream_close(),
             socket: connection.into_stream(),
         })
     }
 
-    /// Sends all of `bytes` as stdin, without ending it. For input that is smaller than the buffers on the way.
+    /// Sends all of `bytes` to stdin, without closing it. Only for input that is smaller than the
+    /// network buffers, because no output is read meanwhile.
     pub(super) async fn send(&mut self, bytes: &[u8]) -> Result<(), SocketError> {
-        for message in stdin(bytes) {
+        for message in stdin_messages(bytes) {
             self.socket.feed(message).await?;
         }
         self.socket.flush().await
     }
 
-    /// The next part of the output. `Err`: how the connection ended.
-    pub(super) async fn next(&mut self) -> Result<Arrival, String> {
+    /// Waits for the next message. The error says how the connection ended.
+    pub(super) async fn next_message(&mut self) -> Result<ExecMessage, String> {
         loop {
-            if let Some(arrival) = understood(self.socket.next().await)? {
-                return Ok(arrival);
+            if let Some(exec_message) = decode_message(self.socket.next().await)? {
+                return Ok(exec_message);
             }
         }
     }
 
-    /// Sends `bytes`, and the end of stdin if the protocol supports that. Meanwhile it passes all output to `on_arrival`, until that
-    /// returns a break.
+    /// Sends `bytes` to stdin, and closes stdin if the protocol supports that. Meanwhile it passes
+    /// all output to `on_message`, until that returns `Some`.
     pub(super) async fn exchange<T>(
         self,
         bytes: &[u8],
-        mut on_arrival: impl FnMut(Result<Arrival, String>) -> Option<T>,
+        mut on_message: impl FnMut(Result<ExecMessage, String>) -> Option<T>,
     ) -> T {
         let (mut sink, mut stream) = self.socket.split();
-        let end = self
-            .can_end_stdin
-            .then(|| Message::binary(vec![CLOSE, STDIN]));
+        let close_message = self
+            .can_close_stdin
+            .then(|| Message::binary(vec![CLOSE_STREAM_MARKER, STDIN_STREAM]));
         let mut sending = std::pin::pin!(async move {
-            for message in stdin(bytes).chain(end) {
+            for message in stdin_messages(bytes).chain(close_message) {
                 sink.feed(message).await?;
             }
             sink.flush().await?;
-            // Kept: on v4, dropping one half could close the connection while the command runs.
+            // Keep the sink alive: on v4, dropping one half could close the connection while the
+            // command runs.
             Ok::<_, SocketError>(sink)
         });
+
         let mut sent = None;
         loop {
             tokio::select! {
                 // If sending fails, the reading side may still receive the reason.
                 result = &mut sending, if sent.is_none() => sent = Some(result),
-                message = stream.next() => match understood(message) {
+                message = stream.next() => match decode_message(message) {
                     Ok(None) => {}
-                    Ok(Some(arrival)) => if let Some(done) = on_arrival(Ok(arrival)) { return done },
-                    Err(how) => if let Some(done) = on_arrival(Err(how)) { return done },
+                    Ok(Some(exec_message)) => if let Some(done) = on_message(Ok(exec_message)) { return done },
+                    Err(reason) => if let Some(done) = on_message(Err(reason)) { return done },
                 },
             }
         }
     }
 }
 
-fn stdin(bytes: &[u8]) -> impl Iterator<Item = Message> + '_ {
-    bytes.chunks(CHUNK).map(|chunk| {
+fn stdin_messages(bytes: &[u8]) -> impl Iterator<Item = Message> + '_ {
+    bytes.chunks(MAX_MESSAGE_BYTES).map(|chunk| {
         let mut frame = Vec::with_capacity(chunk.len() + 1);
-        frame.push(STDIN);
+        frame.push(STDIN_STREAM);
         frame.extend_from_slice(chunk);
         Message::binary(frame)
     })
 }
 
-/// `None`: an empty message.
-fn understood(message: Option<Result<Message, SocketError>>) -> Result<Option<Arrival>, String> {
+/// Decodes a websocket message; `None` if it carries no data. The error says how the connection
+/// ended.
+fn decode_message(
+    message: Option<Result<Message, SocketError>>,
+) -> Result<Option<ExecMessage>, String> {
     let frame = match message {
         None => return Err("the connection ended".to_owned()),
         Some(Err(problem)) => return Err(format!("the connection broke: {problem}")),
@@ -190,16 +205,18 @@ fn understood(message: Option<Result<Message, SocketError>>) -> Result<Option<Ar
         // The websocket library answers pings.
         Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => return Ok(None),
     };
+
     // The API server opens each stream with an empty message.
     if frame.len() < 2 {
         return Ok(None);
     }
+
     let payload = frame.slice(1..);
     match frame[0] {
-        STDOUT => Ok(Some(Arrival::Stdout(payload))),
-        STDERR => Ok(Some(Arrival::Stderr(payload))),
-        STATUS => Ok(Some(Arrival::Ended(parse_status(&payload)))),
-        CLOSE => Ok(None),
+        STDOUT_STREAM => Ok(Some(ExecMessage::Stdout(payload))),
+        STDERR_STREAM => Ok(Some(ExecMessage::Stderr(payload))),
+        STATUS_STREAM => Ok(Some(ExecMessage::Ended(parse_status(&payload)))),
+        CLOSE_STREAM_MARKER => Ok(None),
         other => Err(format!("a message came for the unknown stream {other}")),
     }
 }
@@ -209,11 +226,11 @@ struct StatusFrame {
     status: Option<String>,
     #[serde(default)]
     message: String,
-    details: Option<Details>,
+    details: Option<StatusDetails>,
 }
 
 #[derive(Deserialize)]
-struct Details {
+struct StatusDetails {
     #[serde(default)]
     causes: Vec<StatusCause>,
 }
@@ -226,20 +243,22 @@ struct StatusCause {
     message: String,
 }
 
-fn parse_status(payload: &[u8]) -> ChannelEnd {
+fn parse_status(payload: &[u8]) -> ExecFinalStatus {
     let Ok(frame) = serde_json::from_slice::<StatusFrame>(payload) else {
-        let words = format!(
+        let message = format!(
             "the end status is not understood: {}",
             String::from_utf8_lossy(payload)
         );
-        return ChannelEnd::Error {
-            words,
-            never_ran: false,
+        return ExecFinalStatus::Error {
+            message,
+            has_not_run: false,
         };
     };
+
     if frame.status.as_deref() == Some("Success") {
-        return ChannelEnd::Exited(0);
+        return ExecFinalStatus::Exited(0);
     }
+
     let causes = frame
         .details
         .map(|details| details.causes)
@@ -249,16 +268,18 @@ fn parse_status(payload: &[u8]) -> ChannelEnd {
         .find(|cause| cause.reason == "ExitCode")
         .and_then(|cause| cause.message.trim().parse().ok());
     match code {
-        Some(code) => ChannelEnd::Exited(code),
-        None => ChannelEnd::Error {
-            never_ran: is_missing(&frame.message) || is_unstarted(&frame.message),
-            words: frame.message,
+        Some(code) => ExecFinalStatus::Exited(code),
+        None => ExecFinalStatus::Error {
+            has_not_run: says_container_not_running(&frame.message)
+                || says_command_not_started(&frame.message),
+            message: frame.message,
         },
     }
 }
 
-/// The messages of kubelet and containerd for a container that does not exist or does not run.
-fn is_missing(words: &str) -> bool {
+/// Whether an error message of the kubelet or containerd says that the container does not exist or
+/// does not run.
+fn says_container_not_running(message: &str) -> bool {
     [
         "container not found",
         "is not running",
@@ -269,11 +290,12 @@ fn is_missing(words: &str) -> bool {
         "in a completed pod",
     ]
     .iter()
-    .any(|phrase| words.contains(phrase))
+    .any(|phrase| message.contains(phrase))
 }
 
-/// Messages for a command that was not started for another reason.
-fn is_unstarted(words: &str) -> bool {
+/// Whether an error message says that the command could not be started, for a reason other than a
+/// stopped container.
+fn says_command_not_started(message: &str) -> bool {
     [
         "error dialing backend",
         "failed to start exec",
@@ -281,78 +303,55 @@ fn is_unstarted(words: &str) -> bool {
         "unable to upgrade connection",
     ]
     .iter()
-    .any(|phrase| words.contains(phrase))
+    .any(|phrase| message.contains(phrase))
 }
 
-/// The reason if an exec ended with a message of the server instead of an exit code.
-pub(super) fn why_from_words(words: String) -> Why {
-    if is_missing(&words) {
-        return Why::NotRunning(words);
+/// Classifies the error message with which an exec ended instead of an exit code.
+pub(super) fn why_from_exec_message(message: String) -> Why {
+    if says_container_not_running(&message) {
+        return Why::NotRunning(message);
     }
-    match unreached(&words) {
-        Some(how) => Why::Unreachable(how.to_owned()),
-        None => Why::Failed(words),
+    match kubelet_connection_error(&message) {
+        Some(reason) => Why::Unreachable(reason.to_owned()),
+        None => Why::Failed(message),
     }
 }
 
-/// The message of the API server about its failed connection to the kubelet. The text before it is the URL, which contains the whole
-/// command.
-fn unreached(words: &str) -> Option<&str> {
-    words.find("dial tcp ").map(|at| &words[at..]).or_else(|| {
-        words
-            .split_once("error dialing backend: ")
-            .map(|(_, how)| how)
-    })
+/// Extracts the API server's message about a failed connection to the kubelet. The text before it
+/// is the URL, which contains the whole command.
+fn kubelet_connection_error(message: &str) -> Option<&str> {
+    message
+        .find("dial tcp ")
+        .map(|at| &message[at..])
+        .or_else(|| {
+            message
+                .split_once("error dialing backend: ")
+                .map(|(_, reason)| reason)
+        })
 }
 
-fn why(trouble: Trouble, pod: &PodRef) -> Why {
-    let words = trouble.words.as_deref().unwrap_or_default();
+fn why_from_api_error(api_error: ApiError, pod: &PodRef) -> Why {
+    let message = api_error.server_message.as_deref().unwrap_or_default();
     let no_such_container =
-        trouble.code == Some(400) && words.contains(&format!("container {}", pod.container));
-    if trouble.code == Some(404) || no_such_container || is_missing(words) {
-        return Why::NotRunning(words.to_owned());
+        api_error.code == Some(400) && message.contains(&format!("container {}", pod.container));
+    if api_error.code == Some(404) || no_such_container || says_container_not_running(message) {
+        return Why::NotRunning(message.to_owned());
     }
-    match unreached(words) {
-        Some(how) if trouble.code.is_some() => Why::Unreachable(how.to_owned()),
-        _ => trouble.into(),
+
+    match kubelet_connection_error(message) {
+        Some(reason) if api_error.code.is_some() => Why::Unreachable(reason.to_owned()),
+        _ => api_error.into(),
     }
 }
 
-/// A gateway that timed out may have forwarded the request. With every other status, nothing was started.
-fn never_ran(trouble: &Trouble) -> bool {
-    trouble.unsent || trouble.code.is_some_and(|code| !matches!(code, 502 | 504))
+/// Whether the error proves that the command was not started. A gateway that failed or timed out
+/// (502, 504) may have forwarded the request.
+fn proves_command_did_not_run(api_error: &ApiError) -> bool {
+    api_error.is_unsent
+        || api_error
+            .code
+            .is_some_and(|code| !matches!(code, 502 | 504))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unreachable_kubelet_is_reported_without_the_url_of_the_exec() {
-        let words = "Internal error occurred: error sending request: Post \"https://10.0.0.3:10250/exec/shop/db-2/mariadb?command=sh\": \
-                     dial tcp 10.0.0.3:10250: connect: no route to host";
-        let why = why_from_words(words.to_owned());
-        assert_eq!(
-            why,
-            Why::Unreachable("dial tcp 10.0.0.3:10250: connect: no route to host".to_owned())
-        );
-        assert_eq!(
-            why.to_string(),
-            "the API server cannot reach the kubelet of its node: dial tcp 10.0.0.3:10250: connect: no route to host"
-        );
-        let proxied = why_from_words("error dialing backend: No agent available".to_owned());
-        assert_eq!(proxied, Why::Unreachable("No agent available".to_owned()));
-    }
-
-    #[test]
-    fn a_container_that_is_gone_is_not_running() {
-        assert!(matches!(
-            why_from_words("container not found (\"mariadb\")".to_owned()),
-            Why::NotRunning(_)
-        ));
-        assert!(matches!(
-            why_from_words("something else".to_owned()),
-            Why::Failed(_)
-        ));
-    }
-}
+mod tests;

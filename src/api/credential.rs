@@ -1,7 +1,8 @@
 //! Credential plugins (`users[].user.exec` of a kubeconfig).
 //!
-//! kube 5.0.0 runs a plugin three times for one client, without a time limit, and discards its error message. This code runs it once, and
-//! again before its credential expires or when the API server does not accept it any more.
+//! kube 5.0.0 runs a plugin three times for one client, without a time limit, and discards its
+//! error message. This code runs it once, and again before its credential expires or when the API
+//! server does not accept it any more.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,43 +23,44 @@ use tower::BoxError;
 use tower::filter::AsyncPredicate;
 
 /// The time limit for a plugin that cannot ask the user. It may send requests to a login service.
-const QUIET_LIMIT: Duration = Duration::from_secs(60);
-/// For a plugin that may open a browser and wait for the user.
-const INTERACTIVE_LIMIT: Duration = Duration::from_secs(300);
-/// How long before its end a credential is replaced.
-const MARGIN: Duration = Duration::from_secs(10);
+const UNATTENDED_PLUGIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time limit for a plugin that may open a browser and wait for the user.
+const INTERACTIVE_PLUGIN_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long before its expiry a credential is replaced.
+const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 
-/// How to run the plugin.
+/// A credential plugin of a kubeconfig, with everything that is needed to run it.
 #[derive(Clone)]
-pub(super) struct Plugin {
+pub(super) struct CredentialPlugin {
     exec: Arc<ExecConfig>,
     cluster: Option<ExecAuthCluster>,
     env: BTreeMap<String, String>,
-    unattended: bool,
+    is_unattended: bool,
 }
 
-/// The current credential, renewed when it is needed and about to expire. Adds itself to every request.
+/// The current credential from a plugin. It adds itself to every request, and is renewed when it is
+/// about to expire.
 #[derive(Clone)]
-pub(super) struct Credential {
-    plugin: Plugin,
-    current: Arc<Mutex<Issued>>,
+pub(super) struct PluginCredential {
+    plugin: CredentialPlugin,
+    current: Arc<Mutex<IssuedCredential>>,
 }
 
 /// The last credential from the plugin.
-struct Issued {
+struct IssuedCredential {
     status: CredentialStatus,
-    issue: Issue,
+    generation: CredentialGeneration,
 }
 
-/// The number of credentials of this connection so far.
+/// Counts how often the credential of a connection has been replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Issue(u64);
+pub(super) struct CredentialGeneration(u64);
 
-impl Issued {
+impl IssuedCredential {
     fn replace(&mut self, status: CredentialStatus) {
         *self = Self {
             status,
-            issue: Issue(self.issue.0 + 1),
+            generation: CredentialGeneration(self.generation.0 + 1),
         };
     }
 }
@@ -105,15 +107,15 @@ impl fmt::Display for PluginError {
 
 impl std::error::Error for PluginError {}
 
-impl Credential {
+impl PluginCredential {
     /// Runs the plugin for the first time.
     ///
     /// # Errors
-    /// It cannot be run, fails, takes too long, or its output is invalid.
-    pub(super) async fn first(plugin: Plugin) -> Result<Self, PluginError> {
-        let current = Issued {
+    /// The plugin cannot be run, fails, takes too long, or prints invalid output.
+    pub(super) async fn from_plugin(plugin: CredentialPlugin) -> Result<Self, PluginError> {
+        let current = IssuedCredential {
             status: plugin.run().await?,
-            issue: Issue::default(),
+            generation: CredentialGeneration::default(),
         };
         Ok(Self {
             plugin,
@@ -122,7 +124,7 @@ impl Credential {
     }
 
     /// A client certificate and its key in PEM, if the plugin returned one.
-    pub(super) async fn certificate(&self) -> Option<(String, String)> {
+    pub(super) async fn client_certificate(&self) -> Option<(String, String)> {
         let CredentialStatus {
             client_certificate_data,
             client_key_data,
@@ -131,33 +133,37 @@ impl Credential {
         client_certificate_data.clone().zip(client_key_data.clone())
     }
 
-    pub(super) async fn issue(&self) -> Issue {
-        self.current.lock().await.issue
+    pub(super) async fn generation(&self) -> CredentialGeneration {
+        self.current.lock().await.generation
     }
 
-    /// Runs the plugin again if its credential is about to expire.
-    pub(super) async fn renewed(&self) -> Issue {
+    /// Runs the plugin again if its credential is about to expire. Returns the generation of the
+    /// credential that is current afterwards.
+    pub(super) async fn renew_if_expiring(&self) -> CredentialGeneration {
         let mut current = self.current.lock().await;
         // If this fails, the request that follows fails, too, and reports the reason.
-        let _ = self.keep_fresh(&mut current).await;
-        current.issue
+        let _ = self.refresh_locked(&mut current).await;
+        current.generation
     }
 
-    /// Runs the plugin again, unless another request has done so since `refused` was in use.
-    ///
-    /// # Errors
-    /// The plugin fails.
-    pub(super) async fn replace(&self, refused: Issue) -> Result<(), PluginError> {
+    /// Runs the plugin again, unless another request has already replaced the `rejected`
+    /// credential.
+    pub(super) async fn replace_rejected(
+        &self,
+        rejected: CredentialGeneration,
+    ) -> Result<(), PluginError> {
         let credential = self.clone();
-        // A login continues after the request that requires it has timed out, so that the next one can use it.
+        // A login continues after the request that requires it has timed out, so that the next one
+        // can use it.
         let login = tokio::spawn(async move {
             let mut current = credential.current.lock().await;
-            if current.issue == refused {
+            if current.generation == rejected {
                 let status = credential.plugin.run().await?;
                 current.replace(status);
             }
             Ok(())
         });
+
         login.await.unwrap_or_else(|problem| {
             Err(PluginError::new(format!(
                 "the credential plugin was interrupted: {problem}"
@@ -165,41 +171,44 @@ impl Credential {
         })
     }
 
-    async fn keep_fresh(&self, current: &mut Issued) -> Result<(), PluginError> {
+    async fn refresh_locked(&self, current: &mut IssuedCredential) -> Result<(), PluginError> {
         if current
             .status
             .expiration_timestamp
-            .is_some_and(|end| Timestamp::now() + MARGIN > end)
+            .is_some_and(|expiry| Timestamp::now() + RENEWAL_MARGIN > expiry)
         {
             current.replace(self.plugin.run().await?);
         }
         Ok(())
     }
 
-    async fn header(&self) -> Result<Option<HeaderValue>, PluginError> {
+    async fn authorization_header(&self) -> Result<Option<HeaderValue>, PluginError> {
         let mut current = self.current.lock().await;
         // A certificate belongs to the connection, and cannot be exchanged while it is open.
         if current.status.client_certificate_data.is_none() {
-            self.keep_fresh(&mut current).await?;
+            self.refresh_locked(&mut current).await?;
         }
+
         let Some(token) = &current.status.token else {
             return Ok(None);
         };
-        let mut value = HeaderValue::try_from(format!("Bearer {token}"))
-            .map_err(|_| self.plugin.nonsense("its token has line breaks"))?;
+        let mut value = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| {
+            self.plugin
+                .invalid_output_error("its token has line breaks")
+        })?;
         value.set_sensitive(true);
         Ok(Some(value))
     }
 }
 
-impl AsyncPredicate<http::Request<Body>> for Credential {
+impl AsyncPredicate<http::Request<Body>> for PluginCredential {
     type Future = BoxFuture<'static, Result<Self::Request, BoxError>>;
     type Request = http::Request<Body>;
 
     fn check(&mut self, mut request: Self::Request) -> Self::Future {
         let credential = self.clone();
         Box::pin(async move {
-            if let Some(value) = credential.header().await? {
+            if let Some(value) = credential.authorization_header().await? {
                 request.headers_mut().insert(AUTHORIZATION, value);
             }
             Ok(request)
@@ -207,135 +216,144 @@ impl AsyncPredicate<http::Request<Body>> for Credential {
     }
 }
 
-impl Plugin {
-    /// `unattended`: it may not ask the user at the terminal.
+impl CredentialPlugin {
+    /// Creates a plugin. If `is_unattended` is set, it may not ask the user at the terminal.
     pub(super) fn new(
         exec: ExecConfig,
         cluster: Option<ExecAuthCluster>,
         env: &BTreeMap<String, String>,
-        unattended: bool,
+        is_unattended: bool,
     ) -> Self {
         Self {
             exec: Arc::new(exec),
             cluster,
             env: env.clone(),
-            unattended,
+            is_unattended,
         }
     }
 
-    fn command(&self) -> &str {
+    fn program(&self) -> &str {
         self.exec.command.as_deref().unwrap_or_default()
     }
 
     async fn run(&self) -> Result<CredentialStatus, PluginError> {
-        let interactive = self.interactive()?;
-        let limit = if interactive {
-            INTERACTIVE_LIMIT
+        let is_interactive = self.may_prompt_user()?;
+        let limit = if is_interactive {
+            INTERACTIVE_PLUGIN_TIMEOUT
         } else {
-            QUIET_LIMIT
+            UNATTENDED_PLUGIN_TIMEOUT
         };
-        let output = tokio::time::timeout(limit, self.prepared(interactive)?.output())
+
+        let output = tokio::time::timeout(limit, self.build_command(is_interactive)?.output())
             .await
             .map_err(|_| {
                 PluginError::new(format!(
                     "the credential plugin {} did not end within {}s",
-                    self.command(),
+                    self.program(),
                     limit.as_secs()
                 ))
             })?;
         let output = output.map_err(|problem| PluginError {
             message: format!(
                 "the credential plugin {} cannot be run: {problem}",
-                self.command()
+                self.program()
             ),
             hint: self.exec.install_hint.clone(),
         })?;
-        self.read(&output)
+
+        self.parse_output(&output)
     }
 
     /// Whether the plugin may ask the user at the terminal.
-    fn interactive(&self) -> Result<bool, PluginError> {
-        let terminal = !self.unattended && std::io::stdin().is_terminal();
+    fn may_prompt_user(&self) -> Result<bool, PluginError> {
+        let has_terminal = !self.is_unattended && std::io::stdin().is_terminal();
         match self.exec.interactive_mode {
             Some(ExecInteractiveMode::Never) => Ok(false),
-            Some(ExecInteractiveMode::Always) if !terminal => Err(PluginError::new(format!(
+            Some(ExecInteractiveMode::Always) if !has_terminal => Err(PluginError::new(format!(
                 "the credential plugin {} requires a terminal, and there is none",
-                self.command()
+                self.program()
             ))),
-            _ => Ok(terminal),
+            _ => Ok(has_terminal),
         }
     }
 
-    fn prepared(&self, interactive: bool) -> Result<Command, PluginError> {
-        if self.command().is_empty() {
+    fn build_command(&self, is_interactive: bool) -> Result<Command, PluginError> {
+        if self.program().is_empty() {
             return Err(PluginError::new(
                 "the user entry has an exec credential plugin without a command".into(),
             ));
         }
+
         let info = ExecInfo {
             api_version: self.exec.api_version.as_deref(),
             kind: "ExecCredential",
             spec: ExecSpec {
-                interactive,
+                interactive: is_interactive,
                 cluster: self.cluster.as_ref(),
             },
         };
         let info = serde_json::to_string(&info)
             .map_err(|problem| PluginError::new(problem.to_string()))?;
-        let extra = self
+        let extra_env = self
             .exec
             .env
             .iter()
             .flatten()
             .filter_map(|pair| pair.get("name").zip(pair.get("value")));
-        let mut command = Command::new(self.command());
+
+        let mut command = Command::new(self.program());
         command.args(self.exec.args.iter().flatten());
         command
             .env_clear()
             .envs(&self.env)
-            .envs(extra)
+            .envs(extra_env)
             .env("KUBERNETES_EXEC_INFO", info);
         command.stdout(Stdio::piped()).kill_on_drop(true);
-        if interactive {
+        if is_interactive {
             command.stdin(Stdio::inherit()).stderr(Stdio::inherit());
         } else {
             command.stdin(Stdio::null()).stderr(Stdio::piped());
         }
+
         Ok(command)
     }
 
-    fn read(&self, output: &Output) -> Result<CredentialStatus, PluginError> {
+    fn parse_output(&self, output: &Output) -> Result<CredentialStatus, PluginError> {
         if !output.status.success() {
-            let words = String::from_utf8_lossy(&output.stderr);
-            let words = words
+            let reason = String::from_utf8_lossy(&output.stderr);
+            let reason = reason
                 .lines()
                 .rev()
                 .find(|line| !line.trim().is_empty())
                 .unwrap_or("it gave no reason");
             return Err(PluginError::new(format!(
-                "the credential plugin {} failed ({}): {words}",
-                self.command(),
+                "the credential plugin {} failed ({}): {reason}",
+                self.program(),
                 output.status
             )));
         }
+
         // client-go takes YAML too, and some plugins write it.
-        let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout)
-            .map_err(|_| self.nonsense("it is not an ExecCredential"))?;
-        let status = answer
+        let response: ExecCredential = serde_saphyr::from_slice(&output.stdout)
+            .map_err(|_| self.invalid_output_error("it is not an ExecCredential"))?;
+        let status = response
             .status
-            .ok_or_else(|| self.nonsense("it has no status"))?;
+            .ok_or_else(|| self.invalid_output_error("it has no status"))?;
         if status.token.is_none()
             && (status.client_certificate_data.is_none() || status.client_key_data.is_none())
         {
-            return Err(self.nonsense("it has neither a token nor a certificate with its key"));
+            return Err(
+                self.invalid_output_error("it has neither a token nor a certificate with its key")
+            );
         }
+
         Ok(status)
     }
 
-    fn nonsense(&self, what: &str) -> PluginError {
+    fn invalid_output_error(&self, reason: &str) -> PluginError {
         PluginError::new(format!(
-            "the output of the credential plugin {} cannot be used: {what}",
-            self.command()
+            "the output of the credential plugin {} cannot be used: {reason}",
+            self.program()
         ))
     }
 }

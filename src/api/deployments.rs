@@ -4,25 +4,28 @@ use kube::core::params::ListParams;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
-use super::objects::{Scope, list, listing};
+use super::objects::{NamespaceScope, list_objects, list_request};
 use super::{Api, raw};
 
 /// A Deployment with a MariaDB server in its pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deployment {
+pub struct MariaDbDeployment {
     pub namespace: String,
     pub name: String,
     /// The PersistentVolumeClaims that its pods mount.
     pub claims: Vec<String>,
 }
 
-impl Deployment {
-    /// `None`: it runs something else.
-    fn read(object: &Value) -> Option<Self> {
-        // Its pod template is that of a StatefulSet.
-        raw::StatefulSet::deserialize(object).ok()?.into_model()?;
+impl MariaDbDeployment {
+    /// Parses a Deployment; `None` if it does not run MariaDB.
+    fn from_json(object: &Value) -> Option<Self> {
+        // A Deployment has the same pod template as a StatefulSet, so the same detection works.
+        raw::RawStatefulSet::deserialize(object)
+            .ok()?
+            .into_model()?;
+
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let volumes = object["spec"]["template"]["spec"]["volumes"]
             .as_array()
@@ -37,9 +40,9 @@ impl Deployment {
         })
     }
 
-    /// A message that names it and the place of its data.
+    /// A message that says that this Deployment is not supported, and where its data is stored.
     #[must_use]
-    pub fn told(&self) -> String {
+    pub fn unsupported_message(&self) -> String {
         let Self {
             namespace,
             name,
@@ -55,65 +58,49 @@ impl Deployment {
     }
 }
 
-/// Those of a namespace, or of all. Optional: without the permission to list them, the list is empty.
-pub async fn deployments(api: &Api, scope: Scope<'_>) -> Vec<Deployment> {
-    let found: Vec<Value> = list(
+/// Lists the Deployments that run MariaDB. Without the permission to list them, the result is
+/// empty.
+pub async fn list_mariadb_deployments(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+) -> Vec<MariaDbDeployment> {
+    let found: Vec<Value> = list_objects(
         api,
-        &listing("/apis/apps/v1", "deployments", scope),
+        &list_request("/apis/apps/v1", "deployments", scope),
         ListParams::default(),
     )
     .await
     .unwrap_or_default();
-    found.iter().filter_map(Deployment::read).collect()
+    found
+        .iter()
+        .filter_map(MariaDbDeployment::from_json)
+        .collect()
 }
 
-/// The failure if no StatefulSet was found: `failure`, or that a Deployment runs the server. `name`: the name that the user gave.
-pub async fn instead_of(
+/// Improves a "no StatefulSet found" failure if a Deployment runs the server instead. `name` is the
+/// name that the user gave.
+pub async fn explain_if_deployment(
     api: &Api,
-    scope: Scope<'_>,
+    scope: NamespaceScope<'_>,
     name: Option<&str>,
     failure: Failure,
 ) -> Failure {
-    if failure.kind != Kind::NotFound {
+    if failure.kind != FailureKind::NotFound {
         return failure;
     }
-    let found = deployments(api, scope).await;
-    let Some(one) = found
+
+    let found = list_mariadb_deployments(api, scope).await;
+    let Some(deployment) = found
         .iter()
         .find(|found| name.is_none_or(|name| name == found.name))
     else {
         return failure;
     };
-    let place = format!("-n {} deploy/{}", one.namespace, one.name);
-    Failure::new(Kind::NotFound, one.told())
-        .hint(format!("a client: `kubectl exec -it {place} -- mariadb -u root -p`; its log: `kubectl logs {place}`"))
+
+    let kubectl_target = format!("-n {} deploy/{}", deployment.namespace, deployment.name);
+    Failure::new(FailureKind::NotFound, deployment.unsupported_message())
+        .hint(format!("a client: `kubectl exec -it {kubectl_target} -- mariadb -u root -p`; its log: `kubectl logs {kubectl_target}`"))
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_deployment_is_one_of_mariadb_by_its_template() {
-        let deployment = |image: &str, folder: &str| {
-            json!({
-                "metadata": { "name": "mariadb", "namespace": "shop" },
-                "spec": { "selector": { "matchLabels": { "app": "mariadb" } }, "strategy": { "type": "Recreate" }, "template": { "spec": {
-                    "containers": [{ "name": "db", "image": image, "volumeMounts": [{ "name": "data", "mountPath": folder }] }],
-                    "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": "mariadb-pvc" } }],
-                } } },
-            })
-        };
-        let found = Deployment::read(&deployment("mariadb:11.8", "/var/lib/mysql")).unwrap();
-        assert_eq!(
-            (found.name.as_str(), found.claims.as_slice()),
-            ("mariadb", &["mariadb-pvc".to_owned()][..])
-        );
-        assert_eq!(
-            Deployment::read(&deployment("wordpress:6", "/var/www/html")),
-            None
-        );
-    }
-}
+mod tests;

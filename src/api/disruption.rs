@@ -6,29 +6,29 @@ use futures::future::{join, join_all};
 use kube::core::params::ListParams;
 use serde::Deserialize;
 
-use crate::failure::{Failure, Kind};
-use crate::model::disruption::{Budget, LocalVolume};
+use crate::failure::{Failure, FailureKind};
+use crate::model::disruption::{DisruptionBudget, LocalVolume};
 use crate::model::fact::Fact;
-use crate::model::kubernetes::ZONE;
+use crate::model::kubernetes::ZONE_LABEL;
 
-use super::objects::{Pods, Scope, list, listing};
-use super::raw::Named;
-use super::trouble::Trouble;
+use super::error::ApiError;
+use super::objects::{NamespaceScope, PodFilter, list_objects, list_request};
+use super::raw::NamedObject;
 use super::{Api, ApiRequest};
 
 #[derive(Deserialize)]
 struct RawBudget {
-    metadata: OwnedMetadata,
+    metadata: BasicMetadata,
     #[serde(default)]
     spec: BudgetSpec,
     #[serde(default)]
     status: BudgetStatus,
 }
 
-/// The fields that show to which object it belongs.
+/// The metadata that identifies an object and relates it to others.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct OwnedMetadata {
+struct BasicMetadata {
     name: String,
     namespace: String,
     generation: i64,
@@ -36,14 +36,14 @@ struct OwnedMetadata {
 }
 
 #[derive(Deserialize)]
-struct Labelled {
-    metadata: OwnedMetadata,
+struct LabelledObject {
+    metadata: BasicMetadata,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct BudgetSpec {
-    selector: Option<Selector>,
+    selector: Option<LabelSelector>,
 }
 
 #[derive(Default, Deserialize)]
@@ -55,7 +55,7 @@ struct BudgetStatus {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Selector {
+struct LabelSelector {
     match_labels: BTreeMap<String, String>,
     match_expressions: Vec<SelectorExpression>,
 }
@@ -68,74 +68,76 @@ struct SelectorExpression {
     values: Vec<String>,
 }
 
-impl Selector {
-    /// The rules of `metav1.LabelSelector`: an empty one matches everything.
-    fn finds(&self, labels: &BTreeMap<String, String>) -> bool {
-        let equal = self
+impl LabelSelector {
+    /// Whether the labels match, by the rules of `metav1.LabelSelector`: an empty selector matches
+    /// everything.
+    fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
+        let has_all_labels = self
             .match_labels
             .iter()
             .all(|(key, value)| labels.get(key) == Some(value));
-        let holds = |expression: &SelectorExpression| {
+        let matches_expression = |expression: &SelectorExpression| {
             let value = labels.get(&expression.key);
-            let among = value.is_some_and(|value| expression.values.contains(value));
+            let is_among_values = value.is_some_and(|value| expression.values.contains(value));
             match expression.operator.as_str() {
-                "In" => among,
-                "NotIn" => !among,
+                "In" => is_among_values,
+                "NotIn" => !is_among_values,
                 "Exists" => value.is_some(),
                 "DoesNotExist" => value.is_none(),
                 _ => false,
             }
         };
-        equal && self.match_expressions.iter().all(holds)
+
+        has_all_labels && self.match_expressions.iter().all(matches_expression)
     }
 }
 
 /// Every PodDisruptionBudget, with the pods of StatefulSets that it covers.
-pub async fn list_budgets(api: &Api, scope: Scope<'_>) -> Fact<Vec<Budget>> {
-    let (budgets, pods) = (
-        listing("/apis/policy/v1", "poddisruptionbudgets", scope),
-        listing("/api/v1", "pods", scope),
-    );
-    let of_sets = ListParams::default().labels(&Pods::OfAnySet.selector());
+pub async fn list_budgets(api: &Api, scope: NamespaceScope<'_>) -> Fact<Vec<DisruptionBudget>> {
+    let budgets = list_request("/apis/policy/v1", "poddisruptionbudgets", scope);
+    let pods = list_request("/api/v1", "pods", scope);
+    let pod_params = ListParams::default().labels(&PodFilter::AnyStatefulSet.label_selector());
     let (budgets, pods) = join(
-        list::<RawBudget>(api, &budgets, ListParams::default()),
-        list::<Labelled>(api, &pods, of_sets),
+        list_objects::<RawBudget>(api, &budgets, ListParams::default()),
+        list_objects::<LabelledObject>(api, &pods, pod_params),
     )
     .await;
+
     let both = budgets.and_then(|budgets| Ok((budgets, pods?)));
     Fact::from(
         both.map(|(budgets, pods)| {
             budgets
                 .into_iter()
-                .map(|budget| into_model(budget, &pods))
+                .map(|budget| budget_into_model(budget, &pods))
                 .collect()
         })
         .map_err(Into::into),
     )
 }
 
-fn into_model(budget: RawBudget, pods: &[Labelled]) -> Budget {
+fn budget_into_model(budget: RawBudget, pods: &[LabelledObject]) -> DisruptionBudget {
     let RawBudget {
         metadata,
         spec,
         status,
     } = budget;
-    let own = |pod: &&Labelled| {
+    let is_covered = |pod: &&LabelledObject| {
         // Without a selector, nothing matches.
         pod.metadata.namespace == metadata.namespace
             && spec
                 .selector
                 .as_ref()
-                .is_some_and(|selector| selector.finds(&pod.metadata.labels))
+                .is_some_and(|selector| selector.matches(&pod.metadata.labels))
     };
+
     let pods: BTreeSet<String> = pods
         .iter()
-        .filter(own)
+        .filter(is_covered)
         .map(|pod| pod.metadata.name.clone())
         .collect();
-    Budget {
-        allowed: status.disruptions_allowed,
-        current: status.observed_generation >= metadata.generation,
+    DisruptionBudget {
+        disruptions_allowed: status.disruptions_allowed,
+        is_current: status.observed_generation >= metadata.generation,
         pods,
         name: metadata.name,
         namespace: metadata.namespace,
@@ -143,8 +145,8 @@ fn into_model(budget: RawBudget, pods: &[Labelled]) -> Budget {
 }
 
 #[derive(Deserialize)]
-struct PinnedVolume {
-    metadata: OwnedMetadata,
+struct RawPinnedVolume {
+    metadata: BasicMetadata,
     #[serde(default)]
     spec: PinnedVolumeSpec,
 }
@@ -160,36 +162,37 @@ struct PinnedVolumeSpec {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct VolumeNodeAffinity {
-    required: Terms,
+    required: VolumeNodeSelector,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Terms {
-    node_selector_terms: Vec<Term>,
+struct VolumeNodeSelector {
+    node_selector_terms: Vec<VolumeNodeSelectorTerm>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Term {
+struct VolumeNodeSelectorTerm {
     #[serde(default)]
     match_expressions: Vec<SelectorExpression>,
 }
 
-impl PinnedVolume {
+impl RawPinnedVolume {
     fn into_model(self) -> Option<LocalVolume> {
-        let by_host = |expression: &&SelectorExpression| {
+        let selects_hostname = |expression: &&SelectorExpression| {
             expression.key == "kubernetes.io/hostname" && expression.operator == "In"
         };
         let terms = self.spec.node_affinity.required.node_selector_terms;
         let hosts = terms
             .iter()
             .flat_map(|term| &term.match_expressions)
-            .filter(by_host);
+            .filter(selects_hostname);
         let nodes: Vec<String> = hosts
             .flat_map(|expression| &expression.values)
             .cloned()
             .collect();
+
         let kind = if self.spec.local.is_some() {
             "local"
         } else if self.spec.host_path.is_some() {
@@ -199,6 +202,7 @@ impl PinnedVolume {
         } else {
             return None;
         };
+
         Some(LocalVolume {
             name: self.metadata.name,
             kind: kind.to_owned(),
@@ -207,142 +211,77 @@ impl PinnedVolume {
     }
 }
 
-/// The volumes that are on the disk of a node.
+/// Reads these PersistentVolumes, and returns those that are on the disk of a node.
 pub async fn get_local_volumes(
     api: &Api,
     names: impl IntoIterator<Item = &str>,
 ) -> Fact<Vec<LocalVolume>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = ApiRequest {
+        let api_request = ApiRequest {
             verb: "get",
             group: "/api/v1",
             resource: "persistentvolumes",
             namespace: None,
             name: Some(name),
         };
-        api.get::<PinnedVolume>(&ask).await
+        api.get_object::<RawPinnedVolume>(&api_request).await
     });
+
     let mut local = Vec::new();
     for found in join_all(gets).await {
         match found {
             Ok(volume) => local.extend(volume.into_model()),
-            Err(trouble) if trouble.kind == Kind::NotFound => {}
-            Err(trouble) => return Fact::Unknown(trouble.into()),
+            Err(api_error) if api_error.kind == FailureKind::NotFound => {}
+            Err(api_error) => return Fact::Unknown(api_error.into()),
         }
     }
     Fact::Known(local)
 }
 
-/// The names of the nodes of a zone.
-///
-/// # Errors
-/// [`Kind::NotFound`]: there is none. No response; a missing permission.
+/// Lists the names of the nodes in a zone. Fails with `NotFound` if there are none.
 pub async fn list_nodes_of_zone(api: &Api, zone: &str) -> Result<BTreeSet<String>, Failure> {
-    let params = ListParams::default().labels(&format!("{ZONE}={zone}"));
-    let found: Result<Vec<Named>, Trouble> = list(
+    let params = ListParams::default().labels(&format!("{ZONE_LABEL}={zone}"));
+    let found: Result<Vec<NamedObject>, ApiError> = list_objects(
         api,
-        &listing("/api/v1", "nodes", Scope::AllNamespaces),
+        &list_request("/api/v1", "nodes", NamespaceScope::AllNamespaces),
         params,
     )
     .await;
     let nodes: BTreeSet<String> = found?.iter().map(|node| node.name().to_owned()).collect();
+
     if nodes.is_empty() {
         return Err(Failure::new(
-            Kind::NotFound,
-            format!("no node has the label {ZONE}={zone}"),
+            FailureKind::NotFound,
+            format!("no node has the label {ZONE_LABEL}={zone}"),
         )
-        .hint(format!("see the zones with `kubectl get nodes -L {ZONE}`")));
+        .hint(format!(
+            "see the zones with `kubectl get nodes -L {ZONE_LABEL}`"
+        )));
     }
     Ok(nodes)
 }
 
-/// Fails if there is no node of this name. Without the permission to read nodes, the name is accepted.
-///
-/// # Errors
-/// [`Kind::NotFound`].
-pub async fn check_node(api: &Api, name: &str) -> Result<(), Failure> {
-    let ask = ApiRequest {
+/// Fails with `NotFound` if there is no node of this name. Without the permission to read nodes,
+/// the name is accepted.
+pub async fn ensure_node_exists(api: &Api, name: &str) -> Result<(), Failure> {
+    let api_request = ApiRequest {
         verb: "get",
         group: "/api/v1",
         resource: "nodes",
         namespace: None,
         name: Some(name),
     };
-    match api.get::<Named>(&ask).await {
-        Err(trouble) if matches!(trouble.kind, Kind::NotFound | Kind::Usage) => Err(Failure::new(
-            Kind::NotFound,
-            format!("there is no node {name}"),
-        )
-        .hint("see them with `kubectl get nodes`")),
+
+    match api.get_object::<NamedObject>(&api_request).await {
+        Err(api_error) if matches!(api_error.kind, FailureKind::NotFound | FailureKind::Usage) => {
+            Err(
+                Failure::new(FailureKind::NotFound, format!("there is no node {name}"))
+                    .hint("see them with `kubectl get nodes`"),
+            )
+        }
         Ok(_) | Err(_) => Ok(()),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn selectors_find_what_the_api_server_would() {
-        let labels: BTreeMap<String, String> = [("app", "db"), ("tier", "a")]
-            .map(|(k, v)| (k.to_owned(), v.to_owned()))
-            .into();
-        for (selector, finds) in [
-            (json!({}), true),
-            (json!({ "matchLabels": { "app": "db" } }), true),
-            (json!({ "matchLabels": { "app": "web" } }), false),
-            (
-                json!({ "matchExpressions": [{ "key": "tier", "operator": "In", "values": ["a", "b"] }] }),
-                true,
-            ),
-            (
-                json!({ "matchExpressions": [{ "key": "tier", "operator": "NotIn", "values": ["a"] }] }),
-                false,
-            ),
-            (
-                json!({ "matchExpressions": [{ "key": "other", "operator": "NotIn", "values": ["a"] }] }),
-                true,
-            ),
-            (
-                json!({ "matchExpressions": [{ "key": "tier", "operator": "Exists" }] }),
-                true,
-            ),
-            (
-                json!({ "matchExpressions": [{ "key": "tier", "operator": "DoesNotExist" }] }),
-                false,
-            ),
-        ] {
-            let read: Selector = serde_json::from_value(selector.clone()).unwrap();
-            assert_eq!(read.finds(&labels), finds, "{selector}");
-        }
-    }
-
-    #[test]
-    fn volumes_on_a_node_are_distinguished_from_others() {
-        let kind = |spec: serde_json::Value| {
-            let volume: PinnedVolume =
-                serde_json::from_value(json!({ "metadata": { "name": "pv-1" }, "spec": spec }))
-                    .unwrap();
-            volume.into_model().map(|volume| volume.kind)
-        };
-        assert_eq!(
-            kind(json!({ "local": { "path": "/disk" } })).as_deref(),
-            Some("local")
-        );
-        assert_eq!(
-            kind(json!({ "hostPath": { "path": "/disk" } })).as_deref(),
-            Some("hostPath")
-        );
-        let term = |key: &str| {
-            json!({ "csi": {}, "nodeAffinity": { "required": { "nodeSelectorTerms": [
-            { "matchExpressions": [{ "key": key, "operator": "In", "values": ["n1"] }] }] } } })
-        };
-        assert_eq!(
-            kind(term("kubernetes.io/hostname")).as_deref(),
-            Some("bound to its node")
-        );
-        assert_eq!(kind(term("topology.kubernetes.io/zone")), None);
-    }
-}
+mod tests;

@@ -1,4 +1,4 @@
-//! One command in one container.
+//! Runs one command in one container.
 
 use std::time::Duration;
 
@@ -6,148 +6,163 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
+use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
 use super::{Api, PodRef};
 
-/// How long output may still arrive after the exit code: the API server copies each stream independently.
-const GRACE: Duration = Duration::from_secs(1);
+/// How long output may still arrive after the exit code: the API server copies each stream
+/// independently.
+const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How a command ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ExecEnd {
+pub enum ExecOutcome {
     Exited {
         code: i32,
         stdout: Vec<u8>,
         stderr: Vec<u8>,
     },
-    /// All output was received. The command did not wait for its exit code (see [`exec_until`]).
-    Complete { stdout: Vec<u8> },
-    /// It did not run.
-    Refused(Why),
-    /// It may have run: check before you repeat it.
-    Lost(Why),
+    /// All output was received, and the exit code was not awaited (see [`exec_until_line`]).
+    OutputComplete { stdout: Vec<u8> },
+    /// The command did not run.
+    NotRun(Why),
+    /// The command may have run: check its effect before you repeat it.
+    MayHaveRun(Why),
 }
 
 /// Runs `argv` in the container with `stdin`, and collects its output.
 ///
-/// If a server supports only `v4.channel.k8s.io`, the command never receives the end of stdin, so it must not wait for it. `limit` covers
-/// everything from the connection to the last byte. More than `max_output` bytes (both streams together) result in [`ExecEnd::Lost`].
-/// Audit logs contain argv: it must contain no secrets and no SQL.
-pub async fn exec(
+/// If a server supports only `v4.channel.k8s.io`, the command never receives the end of stdin, so
+/// it must not wait for it. `limit` covers everything from the connection to the last byte. More
+/// than `max_output` bytes (both streams together) result in [`ExecOutcome::MayHaveRun`]. Audit
+/// logs contain argv: it must contain no secrets and no SQL.
+pub async fn exec_command(
     api: &Api,
     pod: &PodRef,
     argv: &[&str],
     stdin: &[u8],
     limit: Duration,
     max_output: usize,
-) -> ExecEnd {
-    limited(api, pod, argv, stdin, None, limit, max_output).await
+) -> ExecOutcome {
+    exec_with_timeout(api, pod, argv, stdin, None, limit, max_output).await
 }
 
-/// The same for a command whose output ends with the line `last`. It returns [`ExecEnd::Complete`] then: the exit code would arrive tens
-/// of milliseconds later.
-pub async fn exec_until(
+/// Like [`exec_command`], but returns [`ExecOutcome::OutputComplete`] as soon as the output ends
+/// with `last_line`. The exit code would arrive tens of milliseconds later.
+pub async fn exec_until_line(
     api: &Api,
     pod: &PodRef,
     argv: &[&str],
     stdin: &[u8],
-    last: &str,
+    last_line: &str,
     limit: Duration,
     max_output: usize,
-) -> ExecEnd {
-    limited(api, pod, argv, stdin, Some(last), limit, max_output).await
+) -> ExecOutcome {
+    exec_with_timeout(api, pod, argv, stdin, Some(last_line), limit, max_output).await
 }
 
-async fn limited(
+async fn exec_with_timeout(
     api: &Api,
     pod: &PodRef,
     argv: &[&str],
     stdin: &[u8],
-    last: Option<&str>,
+    last_line: Option<&str>,
     limit: Duration,
     max_output: usize,
-) -> ExecEnd {
-    api.fresh_credential().await;
-    match timeout(limit, run(api, pod, argv, stdin, last, max_output)).await {
+) -> ExecOutcome {
+    api.refresh_credential().await;
+    match timeout(
+        limit,
+        exec_and_collect(api, pod, argv, stdin, last_line, max_output),
+    )
+    .await
+    {
         Ok(end) => end,
-        Err(_) => ExecEnd::Lost(Why::TimedOut(limit)),
+        Err(_) => ExecOutcome::MayHaveRun(Why::TimedOut(limit)),
     }
 }
 
 /// Why no more output is expected.
 enum OutputEnd {
     Complete,
-    TooMuch,
-    /// How the connection ended.
-    Ended(String),
+    LimitExceeded,
+    /// The connection ended, for this reason.
+    ConnectionEnded(String),
 }
 
-async fn run(
+async fn exec_and_collect(
     api: &Api,
     pod: &PodRef,
     argv: &[&str],
     stdin: &[u8],
-    last: Option<&str>,
+    last_line: Option<&str>,
     max_output: usize,
-) -> ExecEnd {
+) -> ExecOutcome {
     let channel = match ExecChannel::open(api, pod, argv).await {
         Ok(channel) => channel,
-        Err(refused) if refused.never_ran => return ExecEnd::Refused(refused.why),
-        Err(lost) => return ExecEnd::Lost(lost.why),
+        Err(error) if error.has_not_run => return ExecOutcome::NotRun(error.why),
+        Err(error) => return ExecOutcome::MayHaveRun(error.why),
     };
-    let (mut stdout, mut stderr, mut ended) = (Vec::new(), Vec::new(), None);
-    let status = tokio::sync::Notify::new();
-    let collecting = channel.exchange(stdin, |arrival| {
-        match arrival {
-            Ok(Arrival::Stdout(bytes)) => stdout.extend_from_slice(&bytes),
-            Ok(Arrival::Stderr(bytes)) => stderr.extend_from_slice(&bytes),
-            Ok(Arrival::Ended(end)) => {
-                ended = Some(end);
-                status.notify_one();
+
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
+    let mut final_status = None;
+    let status_received = tokio::sync::Notify::new();
+    let collecting = channel.exchange(stdin, |exec_message| {
+        match exec_message {
+            Ok(ExecMessage::Stdout(bytes)) => stdout.extend_from_slice(&bytes),
+            Ok(ExecMessage::Stderr(bytes)) => stderr.extend_from_slice(&bytes),
+            Ok(ExecMessage::Ended(end)) => {
+                final_status = Some(end);
+                status_received.notify_one();
             }
-            Err(how) => return Some(OutputEnd::Ended(how)),
+            Err(reason) => return Some(OutputEnd::ConnectionEnded(reason)),
         }
         if stdout.len() + stderr.len() > max_output {
-            return Some(OutputEnd::TooMuch);
+            return Some(OutputEnd::LimitExceeded);
         }
-        last.is_some_and(|last| ends_with_line(&stdout, last))
+        last_line
+            .is_some_and(|last_line| ends_with_line(&stdout, last_line))
             .then_some(OutputEnd::Complete)
     });
+
     let grace = async {
-        status.notified().await;
-        tokio::time::sleep(GRACE).await;
+        status_received.notified().await;
+        tokio::time::sleep(LATE_OUTPUT_TIMEOUT).await;
     };
-    let stop = tokio::select! {
-        stop = collecting => stop,
-        () = grace => OutputEnd::Ended(String::new()),
+    let output_end = tokio::select! {
+        output_end = collecting => output_end,
+        () = grace => OutputEnd::ConnectionEnded(String::new()),
     };
-    match (stop, ended) {
-        (OutputEnd::TooMuch, _) => ExecEnd::Lost(Why::Failed(format!(
+
+    match (output_end, final_status) {
+        (OutputEnd::LimitExceeded, _) => ExecOutcome::MayHaveRun(Why::Failed(format!(
             "it wrote more than {max_output} bytes and was stopped"
         ))),
-        (OutputEnd::Complete, _) => ExecEnd::Complete { stdout },
-        (_, Some(ChannelEnd::Exited(code))) => ExecEnd::Exited {
+        (OutputEnd::Complete, _) => ExecOutcome::OutputComplete { stdout },
+        (_, Some(ExecFinalStatus::Exited(code))) => ExecOutcome::Exited {
             code,
             stdout,
             stderr,
         },
         (
             _,
-            Some(ChannelEnd::Error {
-                words,
-                never_ran: true,
+            Some(ExecFinalStatus::Error {
+                message,
+                has_not_run: true,
             }),
-        ) => ExecEnd::Refused(why_from_words(words)),
-        (_, Some(ChannelEnd::Error { words, .. })) => ExecEnd::Lost(why_from_words(words)),
-        (OutputEnd::Ended(how), None) => {
-            ExecEnd::Lost(Why::Failed(format!("no exit code arrived: {how}")))
+        ) => ExecOutcome::NotRun(why_from_exec_message(message)),
+        (_, Some(ExecFinalStatus::Error { message, .. })) => {
+            ExecOutcome::MayHaveRun(why_from_exec_message(message))
+        }
+        (OutputEnd::ConnectionEnded(reason), None) => {
+            ExecOutcome::MayHaveRun(Why::Failed(format!("no exit code arrived: {reason}")))
         }
     }
 }
 
-/// Whether the last line that is not empty is `last`, and complete.
-fn ends_with_line(output: &[u8], last: &str) -> bool {
-    let Some(before) = output.trim_ascii_end().strip_suffix(last.as_bytes()) else {
+/// Whether the last non-empty line of `output` is `last_line`, and is terminated by a newline.
+fn ends_with_line(output: &[u8], last_line: &str) -> bool {
+    let Some(before) = output.trim_ascii_end().strip_suffix(last_line.as_bytes()) else {
         return false;
     };
     output.ends_with(b"\n") && (before.is_empty() || before.ends_with(b"\n"))

@@ -3,35 +3,35 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::log::Log;
+use super::log::RequestLog;
 
 /// The connection flags of kubectl, as the user typed them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionFlags {
-    /// `--kubeconfig`: only this file.
+    /// The only kubeconfig file to read (`--kubeconfig`).
     pub kubeconfig: Option<PathBuf>,
     pub context: Option<String>,
     pub cluster: Option<String>,
     pub user: Option<String>,
     pub namespace: Option<String>,
-    /// `--as`
+    /// The user to impersonate (`--as`).
     pub as_user: Option<String>,
     pub as_groups: Vec<String>,
     pub as_uid: Option<String>,
     pub token: Option<String>,
-    /// `-s`, `--server`
+    /// The address of the API server (`-s`, `--server`).
     pub server: Option<String>,
     pub tls_server_name: Option<String>,
-    /// `None`: the value in the kubeconfig.
+    /// Whether to skip TLS verification; `None` keeps the value from the kubeconfig.
     pub insecure_skip_tls_verify: Option<bool>,
     pub certificate_authority: Option<PathBuf>,
     pub client_certificate: Option<PathBuf>,
     pub client_key: Option<PathBuf>,
-    /// The time limit of each request. `None` (0 on the command line): there is none.
+    /// The time limit of each request; `None` (0 on the command line) means no limit.
     pub request_timeout: Option<Duration>,
-    /// A credential plugin may not ask the user at the terminal.
-    pub unattended: bool,
-    pub log: Log,
+    /// Forbids a credential plugin to ask the user at the terminal.
+    pub is_unattended: bool,
+    pub log: RequestLog,
 }
 
 impl Default for ConnectionFlags {
@@ -53,8 +53,8 @@ impl Default for ConnectionFlags {
             client_certificate: None,
             client_key: None,
             request_timeout: Some(Duration::from_secs(10)),
-            unattended: false,
-            log: Log::default(),
+            is_unattended: false,
+            log: RequestLog::default(),
         }
     }
 }

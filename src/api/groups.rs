@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 
 use crate::model::fact::Fact;
-use crate::model::operator::ApiGroup;
+use crate::model::operator::OperatorApiGroup;
 
 use super::{Api, ApiRequest};
 
@@ -19,9 +19,9 @@ struct DiscoveredGroup {
     name: String,
 }
 
-/// The groups of mariadb-operator that are served here.
-pub async fn of_operators(api: &Api) -> Fact<BTreeSet<ApiGroup>> {
-    let ask = ApiRequest {
+/// Discovers which API groups of mariadb-operator the API server serves.
+pub async fn discover_operator_groups(api: &Api) -> Fact<BTreeSet<OperatorApiGroup>> {
+    let api_request = ApiRequest {
         verb: "get",
         group: "",
         resource: "/apis",
@@ -31,11 +31,21 @@ pub async fn of_operators(api: &Api) -> Fact<BTreeSet<ApiGroup>> {
     let request = http::Request::get("/apis")
         .body(Vec::new())
         .map_err(kube::core::request::Error::BuildRequest);
-    let said = api.ask::<DiscoveredGroups>(&ask, request).await;
-    let known = |said: DiscoveredGroups| {
-        let is_there =
-            |group: &ApiGroup| said.groups.iter().any(|served| served.name == group.name());
-        ApiGroup::ALL.into_iter().filter(is_there).collect()
+    let response = api
+        .send_for_json::<DiscoveredGroups>(&api_request, request)
+        .await;
+
+    let operator_groups = |discovered: DiscoveredGroups| {
+        let is_served = |group: &OperatorApiGroup| {
+            discovered
+                .groups
+                .iter()
+                .any(|served| served.name == group.name())
+        };
+        OperatorApiGroup::ALL
+            .into_iter()
+            .filter(is_served)
+            .collect()
     };
-    Fact::from(said.map(known).map_err(Into::into))
+    Fact::from(response.map(operator_groups).map_err(Into::into))
 }

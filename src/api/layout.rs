@@ -1,4 +1,5 @@
-//! How a pod template runs MariaDB: which container, on which volumes, and whether it would bootstrap a new cluster.
+//! How a pod template runs MariaDB: which container, on which volumes, and whether it would
+//! bootstrap a new cluster.
 
 mod program;
 
@@ -7,7 +8,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::model::kubernetes::{Chart, ChartKind, Handler, Layout, Mount, Probe, VolumeSource};
+use crate::model::kubernetes::{
+    Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, VolumeSource,
+};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -40,28 +43,29 @@ struct LayoutContainer {
     image: String,
     command: Vec<String>,
     args: Vec<String>,
-    env: Vec<Variable>,
-    ports: Vec<Port>,
+    env: Vec<EnvVar>,
+    ports: Vec<ContainerPort>,
     volume_mounts: Vec<VolumeMount>,
     startup_probe: Option<ProbeSpec>,
     liveness_probe: Option<ProbeSpec>,
-    lifecycle: Lifecycle,
+    lifecycle: ContainerLifecycle,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Lifecycle {
+struct ContainerLifecycle {
     pre_stop: Option<Value>,
-    post_start: Hook,
+    post_start: LifecycleHook,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Hook {
-    exec: Command,
+struct LifecycleHook {
+    exec: ExecAction,
 }
 
-/// The API server adds the defaults of all these numbers except the delay, which it leaves out when it is 0.
+/// A container probe. The API server fills in the defaults of all numbers except the initial delay,
+/// which it omits when it is 0.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ProbeSpec {
@@ -69,40 +73,40 @@ struct ProbeSpec {
     initial_delay_seconds: u32,
     period_seconds: u32,
     failure_threshold: u32,
-    exec: Option<Command>,
-    http_get: Option<HttpGet>,
+    exec: Option<ExecAction>,
+    http_get: Option<HttpGetAction>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Command {
+struct ExecAction {
     command: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct HttpGet {
+struct HttpGetAction {
     path: String,
 }
 
 impl ProbeSpec {
     fn to_model(&self) -> Probe {
         let handler = match (&self.exec, &self.http_get) {
-            (Some(exec), _) => Handler::Exec(exec.command.join(" ")),
-            (None, Some(http)) => Handler::Network(http.path.clone()),
-            (None, None) => Handler::Network(String::new()),
+            (Some(exec), _) => ProbeHandler::Exec(exec.command.join(" ")),
+            (None, Some(http)) => ProbeHandler::Network(http.path.clone()),
+            (None, None) => ProbeHandler::Network(String::new()),
         };
         Probe {
-            initial_delay: self.initial_delay_seconds,
-            period: self.period_seconds,
-            failures: self.failure_threshold,
+            initial_delay_seconds: self.initial_delay_seconds,
+            period_seconds: self.period_seconds,
+            failure_threshold: self.failure_threshold,
             handler,
         }
     }
 }
 
 #[derive(Deserialize)]
-struct Variable {
+struct EnvVar {
     name: String,
     // Absent if the value is from a Secret, a ConfigMap or a field.
     value: Option<String>,
@@ -110,7 +114,7 @@ struct Variable {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Port {
+struct ContainerPort {
     container_port: u16,
 }
 
@@ -124,7 +128,8 @@ struct VolumeMount {
     sub_path_expr: Option<serde::de::IgnoredAny>,
 }
 
-/// Its name, and one other field that is named after the kind of volume.
+/// A volume of a pod template: its name, and one other field that is named after the kind of
+/// volume.
 #[derive(Deserialize)]
 struct LayoutVolume {
     name: String,
@@ -167,7 +172,8 @@ struct NodeExpression {
 }
 
 impl TemplateSpec {
-    /// The first statement in a script of the template that makes a server writable or ends its replication.
+    /// The first statement in a script of the template that makes a server writable or ends its
+    /// replication.
     fn promoting_statement(&self) -> Option<String> {
         const STATEMENTS: [&str; 4] = [
             "SET GLOBAL read_only=0",
@@ -176,26 +182,29 @@ impl TemplateSpec {
             "RESET REPLICA",
         ];
         let compact = |text: &str| text.split_whitespace().collect::<String>().to_lowercase();
-        let words = self.containers.iter().flat_map(|one| {
+
+        let words = self.containers.iter().flat_map(|container| {
             [
-                &one.command,
-                &one.args,
-                &one.lifecycle.post_start.exec.command,
+                &container.command,
+                &container.args,
+                &container.lifecycle.post_start.exec.command,
             ]
         });
         let scripts: String = words.flatten().map(|word| compact(word)).collect();
+
         STATEMENTS
             .into_iter()
             .find(|statement| scripts.contains(&compact(statement)))
             .map(str::to_owned)
     }
 
-    /// The only node on which every pod may run.
-    fn node(&self) -> Option<String> {
-        let by_label = self.node_selector.get(HOSTNAME).cloned();
+    /// The name of the node that the template pins every pod to, if any.
+    fn pinned_node(&self) -> Option<String> {
+        let by_label = self.node_selector.get(HOSTNAME_LABEL).cloned();
         let by_name = Some(&self.node_name)
             .filter(|name| !name.is_empty())
             .cloned();
+
         // The terms are alternatives; within one term, everything must match.
         let terms = &self.affinity.node_affinity.required.node_selector_terms;
         let by_term = match terms.as_slice() {
@@ -203,39 +212,42 @@ impl TemplateSpec {
                 .match_expressions
                 .iter()
                 .chain(&term.match_fields)
-                .find_map(NodeExpression::node),
+                .find_map(NodeExpression::pinned_node),
             _ => None,
         };
+
         by_name.or(by_label).or(by_term)
     }
 }
 
-const HOSTNAME: &str = "kubernetes.io/hostname";
+const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 impl NodeExpression {
-    fn node(&self) -> Option<String> {
-        let names_nodes =
-            [HOSTNAME, "metadata.name"].contains(&self.key.as_str()) && self.operator == "In";
+    fn pinned_node(&self) -> Option<String> {
+        let selects_node_names =
+            [HOSTNAME_LABEL, "metadata.name"].contains(&self.key.as_str()) && self.operator == "In";
         self.values
             .first()
-            .filter(|_| names_nodes && self.values.len() == 1)
+            .filter(|_| selects_node_names && self.values.len() == 1)
             .cloned()
     }
 }
 
-/// `labels` are those of the StatefulSet. `None`: no container of the template runs MariaDB.
-pub(super) fn resolve(
+/// Derives the layout of a pod template; `None` if none of its containers runs MariaDB. `labels`
+/// are those of the StatefulSet.
+pub(super) fn detect_layout(
     template: &PodTemplate,
     claim_templates: &[String],
     labels: &BTreeMap<String, String>,
-) -> Option<Layout> {
+) -> Option<PodLayout> {
     let spec = &template.spec;
-    let container = program::server(&spec.containers)?;
+    let container = program::find_server_container(&spec.containers)?;
+
     let mut mounts: Vec<Mount> = container
         .volume_mounts
         .iter()
         .map(|mount| {
-            let (source, claim) = source(&mount.name, &spec.volumes, claim_templates);
+            let (source, claim) = volume_source(&mount.name, &spec.volumes, claim_templates);
             Mount {
                 path: mount.mount_path.clone(),
                 volume: mount.name.clone(),
@@ -251,48 +263,52 @@ pub(super) fn resolve(
             mount.source == VolumeSource::Other,
         )
     });
-    let others = spec
+
+    let other_containers = spec
         .containers
         .iter()
         .chain(&spec.init_containers)
         .filter(|other| other.name != container.name);
-    let named = mounts
+    let named_claims = mounts
         .iter()
         .filter_map(|mount| Some((mount.volume.clone(), mount.claim.clone()?)))
         .collect();
-    Some(Layout {
-        other_images: others
+
+    Some(PodLayout {
+        other_images: other_containers
             .map(|other| (other.name.clone(), other.image.clone()))
             .collect(),
         promoting_statement: spec.promoting_statement(),
-        pre_stop: container.lifecycle.pre_stop.is_some(),
-        folder_by_pod: container
+        has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
+        has_subpath_per_pod: container
             .volume_mounts
             .iter()
             .any(|mount| is_datadir(&mount.mount_path) && mount.sub_path_expr.is_some()),
-        named_claims: named,
-        container: container.name.clone(),
+        named_claims,
+        server_container: container.name.clone(),
         image: container.image.clone(),
         mounts,
-        bootstrap_switches: bootstrap_switches(container),
-        chart: chart(container, labels),
-        galera_signs: galera_signs(container),
+        bootstrap_switches: find_bootstrap_switches(container),
+        chart: detect_chart(container, labels),
+        galera_indicators: find_galera_signs(container),
         startup_probe: container.startup_probe.as_ref().map(ProbeSpec::to_model),
         liveness_probe: container.liveness_probe.as_ref().map(ProbeSpec::to_model),
         // A native sidecar is an init container.
-        proxied: program::has_proxy(&spec.containers) || program::has_proxy(&spec.init_containers),
-        node: spec.node(),
+        has_sql_proxy: program::has_proxy(&spec.containers)
+            || program::has_proxy(&spec.init_containers),
+        pinned_node: spec.pinned_node(),
         pod_labels: template.metadata.labels.clone(),
     })
 }
 
-/// A Bitnami chart is recognized by its paths and variables; other charts may have the same label.
-fn chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
-    let has_path = container.volume_mounts.iter().any(|mount| {
+/// Recognises a Bitnami chart by its paths and variables, because other charts may have the same
+/// label.
+fn detect_chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
+    let has_bitnami_path = container.volume_mounts.iter().any(|mount| {
         mount.mount_path.starts_with("/bitnami/mariadb")
             || mount.mount_path.starts_with("/opt/bitnami/")
     });
-    if !has_path
+    if !has_bitnami_path
         && !container
             .env
             .iter()
@@ -300,6 +316,7 @@ fn chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Opti
     {
         return None;
     }
+
     let label = labels.get("helm.sh/chart").map_or("", String::as_str);
     // `mariadb-galera-14.0.10`: the version begins at the first part that is a number.
     let version = label
@@ -316,6 +333,7 @@ fn chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Opti
     } else {
         ChartKind::Bitnami
     };
+
     Some(Chart {
         kind,
         version: version.map(str::to_owned),
@@ -323,16 +341,17 @@ fn chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Opti
 }
 
 /// The port of the group communication of Galera.
-const GROUP_PORT: u16 = 4567;
+const GALERA_GROUP_PORT: u16 = 4567;
 
-/// Signs of Galera, as `where: what`.
-fn galera_signs(container: &LayoutContainer) -> Vec<String> {
+/// Lists the signs that the container runs Galera, each with its source, such as `port: 4567`.
+fn find_galera_signs(container: &LayoutContainer) -> Vec<String> {
     let port = container
         .ports
         .iter()
-        .any(|port| port.container_port == GROUP_PORT)
-        .then(|| format!("port: {GROUP_PORT}"));
-    let speaks = |text: &str| {
+        .any(|port| port.container_port == GALERA_GROUP_PORT)
+        .then(|| format!("port: {GALERA_GROUP_PORT}"));
+
+    let galera_keyword_in = |text: &str| {
         ["wsrep", "galera"]
             .iter()
             .find(|word| text.to_ascii_lowercase().contains(*word))
@@ -343,13 +362,15 @@ fn galera_signs(container: &LayoutContainer) -> Vec<String> {
         .iter()
         .map(|word| ("command", word))
         .chain(container.args.iter().map(|word| ("args", word)));
-    let in_words = words.filter_map(|(place, word)| Some(format!("{place}: {}", speaks(word)?)));
+    let in_arguments =
+        words.filter_map(|(origin, word)| Some(format!("{origin}: {}", galera_keyword_in(word)?)));
     let in_env = container
         .env
         .iter()
-        .filter(|variable| speaks(&variable.name).is_some());
+        .filter(|variable| galera_keyword_in(&variable.name).is_some());
+
     port.into_iter()
-        .chain(in_words)
+        .chain(in_arguments)
         .chain(in_env.map(|variable| format!("env: {}", variable.name)))
         .collect()
 }
@@ -366,8 +387,8 @@ fn is_datadir(path: &str) -> bool {
     )
 }
 
-/// The kind of a volume, and the PVC that it names.
-fn source(
+/// The kind of the volume `name`, and the PVC that it refers to.
+fn volume_source(
     name: &str,
     volumes: &[LayoutVolume],
     claim_templates: &[String],
@@ -375,6 +396,7 @@ fn source(
     if claim_templates.iter().any(|template| template == name) {
         return (VolumeSource::Claim, None);
     }
+
     let kind = volumes
         .iter()
         .find(|volume| volume.name == name)
@@ -396,15 +418,18 @@ fn source(
     }
 }
 
-/// Switches by which this container would bootstrap a new cluster at every start, as `where: what`.
-fn bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
+/// Lists the settings by which this container would bootstrap a new cluster at every start, each
+/// with its source, such as `args: --wsrep-new-cluster`.
+fn find_bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
     let words = container
         .command
         .iter()
         .map(|word| ("command", word))
         .chain(container.args.iter().map(|word| ("args", word)));
-    let in_words = words
-        .filter_map(|(place, word)| switch_in(word).map(|switch| format!("{place}: {switch}")));
+    let in_arguments = words.filter_map(|(origin, word)| {
+        bootstrap_switch_in(word).map(|switch| format!("{origin}: {switch}"))
+    });
+
     let in_env = container.env.iter().filter_map(|variable| {
         let value = variable.value.as_deref()?.trim();
         let bootstraps = BOOTSTRAP_VARIABLES.contains(&variable.name.as_str())
@@ -412,29 +437,32 @@ fn bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
         let switch = if bootstraps {
             Some(value)
         } else {
-            switch_in(value)
+            bootstrap_switch_in(value)
         };
         Some(format!("env: {}={}", variable.name, switch?))
     });
-    in_words.chain(in_env).collect()
+
+    in_arguments.chain(in_env).collect()
 }
 
 const BOOTSTRAP_VARIABLES: [&str; 2] = ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSREP_NEW_CLUSTER"];
 
-/// The switch in an argument or in a script. A script that decides for itself when to use it is no switch.
-fn switch_in(text: &str) -> Option<&'static str> {
+/// Finds a bootstrap switch in an argument or a script. A script that uses the switch conditionally
+/// does not count.
+fn bootstrap_switch_in(text: &str) -> Option<&'static str> {
     // `forceBootstrap` of Bitnami's chart. Its condition only asks for the ordinal.
     const FORCED_BY_CHART: &str = "export MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes";
     if text.contains(FORCED_BY_CHART) && text.contains("\"$NODE_ID\" -eq") {
         return Some(FORCED_BY_CHART);
     }
 
-    let decides = text
+    let has_condition = text
         .split_whitespace()
         .any(|token| matches!(token, "if" | "case" | "&&" | "||" | "[" | "[["));
-    if decides {
+    if has_condition {
         return None;
     }
+
     let mut tokens = text.split(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ';'));
     tokens.find_map(|token| match token.replace('_', "-").as_str() {
         "--wsrep-new-cluster" | "--wsrep-new-cluster=ON" | "--wsrep-new-cluster=1" => {

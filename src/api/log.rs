@@ -1,7 +1,8 @@
-//! Requests to the API server and its responses, for `-v` and `--show-requests`. Without secrets: users paste this into tickets.
+//! Logs requests to the API server and its responses, for `-v` and `--show-requests`. Secrets are
+//! redacted, because users paste this into tickets.
 //!
-//! Levels are those of kubectl: 6 requests and their duration, 7 also their headers, 8 also headers and truncated bodies of responses,
-//! 9 complete bodies.
+//! The levels are those of kubectl: 6 shows requests and their duration, 7 also their headers, 8
+//! also headers and truncated bodies of responses, 9 complete bodies.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,148 +15,155 @@ use kube::client::Body;
 use serde_json::Value;
 use tower::{Layer, Service};
 
-const REQUESTS: u8 = 6;
-const HEADERS: u8 = 7;
-const BODIES: u8 = 8;
-const WHOLE_BODIES: u8 = 9;
-/// The limit of kubectl at level 8.
-const CUT: usize = 1024;
-const HIDDEN: &str = "(not shown)";
+const LEVEL_REQUESTS: u8 = 6;
+const LEVEL_HEADERS: u8 = 7;
+const LEVEL_BODIES: u8 = 8;
+const LEVEL_FULL_BODIES: u8 = 9;
+/// The length at which bodies are truncated at level 8, as in kubectl.
+const MAX_BODY_BYTES: usize = 1024;
+const REDACTED: &str = "(not shown)";
 
-/// Receives whole lines.
-type Say = dyn Fn(&str) + Send + Sync;
+/// A callback that receives each log line.
+type LogSink = dyn Fn(&str) + Send + Sync;
 
-/// Where the lines go, and which ones are printed.
+/// The log of API requests: its verbosity, and where its lines go.
 #[derive(Clone, Default)]
-pub struct Log {
+pub struct RequestLog {
     level: u8,
-    /// At every level: requests that change something, with their bodies (`--show-requests`).
-    changes: bool,
-    say: Option<Arc<Say>>,
+    /// Whether mutating requests are logged with their bodies, at every level (`--show-requests`).
+    should_log_changes: bool,
+    sink: Option<Arc<LogSink>>,
 }
 
-impl Log {
-    /// `say` receives whole lines.
-    pub fn new(level: u8, say: impl Fn(&str) + Send + Sync + 'static) -> Self {
+impl RequestLog {
+    /// Creates a log that passes each line up to this verbosity to `sink`.
+    pub fn new(level: u8, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
         Self {
             level,
-            changes: false,
-            say: Some(Arc::new(say)),
+            should_log_changes: false,
+            sink: Some(Arc::new(sink)),
         }
     }
 
-    /// The same, and every request that changes something.
+    /// Returns this log with the logging of mutating requests turned on or off.
     #[must_use]
-    pub fn with_changes(self, changes: bool) -> Self {
-        Self { changes, ..self }
+    pub fn with_change_logging(self, should_log_changes: bool) -> Self {
+        Self {
+            should_log_changes,
+            ..self
+        }
     }
 
-    /// A change that is about to be requested.
-    pub(super) fn change(&self, method: &str, address: &str, body: &Value) {
-        if let Some(say) = self.say.as_ref().filter(|_| self.changes) {
-            say(&format!("{method} {address}"));
-            say(&format!("  {}", shown(&body.to_string())));
+    /// Logs a mutating request that is about to be sent, if `--show-requests` is set.
+    pub(super) fn log_change(&self, method: &str, address: &str, body: &Value) {
+        if let Some(sink) = self.sink.as_ref().filter(|_| self.should_log_changes) {
+            sink(&format!("{method} {address}"));
+            sink(&format!("  {}", redacted_body(&body.to_string())));
         }
     }
 
     pub(super) fn notify(&self, line: &str) {
-        self.say(0, || line.to_owned());
+        self.write_line(0, || line.to_owned());
     }
 
-    fn say(&self, level: u8, line: impl FnOnce() -> String) {
-        if let Some(say) = self.say.as_ref().filter(|_| self.level >= level) {
-            say(&line());
+    fn write_line(&self, level: u8, line: impl FnOnce() -> String) {
+        if let Some(sink) = self.sink.as_ref().filter(|_| self.level >= level) {
+            sink(&line());
         }
     }
 
-    fn headers(&self, level: u8, what: &str, headers: &HeaderMap) {
+    fn headers(&self, level: u8, direction: &str, headers: &HeaderMap) {
         for (name, value) in headers {
-            let secret = value.is_sensitive()
+            let is_secret = value.is_sensitive()
                 || [header::AUTHORIZATION, header::COOKIE, header::SET_COOKIE].contains(name);
-            let value = if secret {
-                HIDDEN.into()
+            let value = if is_secret {
+                REDACTED.into()
             } else {
                 String::from_utf8_lossy(value.as_bytes())
             };
-            self.say(level, || format!("  {what} {name}: {value}"));
+            self.write_line(level, || format!("  {direction} {name}: {value}"));
         }
     }
 
-    /// The body of a response.
-    pub(super) fn body(&self, text: &str) {
-        self.say(BODIES, || {
-            let shown = shown(text);
-            let most = if self.level >= WHOLE_BODIES {
-                shown.len()
+    /// Logs the body of a response, redacted, and truncated below level 9.
+    pub(super) fn log_body(&self, text: &str) {
+        self.write_line(LEVEL_BODIES, || {
+            let redacted = redacted_body(text);
+            let max_len = if self.level >= LEVEL_FULL_BODIES {
+                redacted.len()
             } else {
-                shown.len().min(CUT)
+                redacted.len().min(MAX_BODY_BYTES)
             };
-            let end = (0..=most)
+            let end = (0..=max_len)
                 .rev()
-                .find(|end| shown.is_char_boundary(*end))
+                .find(|end| redacted.is_char_boundary(*end))
                 .unwrap_or(0);
-            let cut = if end < shown.len() {
-                format!(" [truncated: {} bytes in total, see -v=9]", shown.len())
+
+            let truncation_note = if end < redacted.len() {
+                format!(" [truncated: {} bytes in total, see -v=9]", redacted.len())
             } else {
                 String::new()
             };
-            format!("  body: {}{cut}", &shown[..end])
+            format!("  body: {}{truncation_note}", &redacted[..end])
         });
     }
 }
 
-impl fmt::Debug for Log {
+impl fmt::Debug for RequestLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Log({})", self.level)
     }
 }
 
-/// Where the lines go makes no difference between two connections.
-impl PartialEq for Log {
+/// Only the level is compared: the sink makes no difference between two connections.
+impl PartialEq for RequestLog {
     fn eq(&self, other: &Self) -> bool {
         self.level == other.level
     }
 }
 
-impl Eq for Log {}
+impl Eq for RequestLog {}
 
-/// A body without what may be secret; what is no JSON is not shown at all.
-fn shown(text: &str) -> String {
+/// Returns a body with everything redacted that may be secret. A body that is not JSON is not shown
+/// at all.
+fn redacted_body(text: &str) -> String {
     let Ok(mut body) = serde_json::from_str::<Value>(text) else {
         return format!("({} bytes that are no JSON, not shown)", text.len());
     };
-    hide(&mut body);
+    redact_secrets(&mut body);
     body.to_string()
 }
 
-fn hide(value: &mut Value) {
+fn redact_secrets(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             let kind = fields
                 .get("kind")
                 .and_then(Value::as_str)
                 .unwrap_or_default();
-            let of_secrets =
+            let is_secret_kind =
                 ["Secret", "SecretList", "TokenRequest", "TokenReview"].contains(&kind);
-            // An environment variable: its name does not prove that the value is no secret, so no value is shown.
-            let variable = fields.get("name").is_some_and(Value::is_string)
+            // An environment variable: its name does not prove that the value is no secret, so no
+            // value is shown.
+            let is_env_var = fields.get("name").is_some_and(Value::is_string)
                 && fields.get("value").is_some_and(Value::is_string);
+
             for (name, field) in fields {
-                let secret = match name.as_str() {
-                    "data" | "stringData" | "items" | "status" | "spec" => of_secrets,
-                    "value" => variable,
-                    // The whole object once more, as a text.
+                let is_secret = match name.as_str() {
+                    "data" | "stringData" | "items" | "status" | "spec" => is_secret_kind,
+                    "value" => is_env_var,
+                    // This annotation holds a copy of the whole object.
                     "kubectl.kubernetes.io/last-applied-configuration" => true,
                     _ => false,
                 };
-                if secret {
-                    *field = HIDDEN.into();
+                if is_secret {
+                    *field = REDACTED.into();
                 } else {
-                    hide(field);
+                    redact_secrets(field);
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(hide),
+        Value::Array(items) => items.iter_mut().for_each(redact_secrets),
         _ => {}
     }
 }
@@ -163,27 +171,27 @@ fn hide(value: &mut Value) {
 /// Logs every request of a client to `server`, execs included.
 #[derive(Clone)]
 pub(super) struct LogLayer {
-    pub log: Log,
+    pub log: RequestLog,
     pub server: Arc<str>,
 }
 
 impl<S> Layer<S> for LogLayer {
-    type Service = Logged<S>;
+    type Service = LoggingService<S>;
 
-    fn layer(&self, inner: S) -> Logged<S> {
-        Logged {
+    fn layer(&self, inner: S) -> LoggingService<S> {
+        LoggingService {
             inner,
             layer: self.clone(),
         }
     }
 }
 
-pub(super) struct Logged<S> {
+pub(super) struct LoggingService<S> {
     inner: S,
     layer: LogLayer,
 }
 
-impl<S, B> Service<Request<Body>> for Logged<S>
+impl<S, B> Service<Request<Body>> for LoggingService<S>
 where
     S: Service<Request<Body>, Response = Response<B>>,
     S::Future: Send + 'static,
@@ -195,28 +203,31 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let LogLayer { log, server } = self.layer.clone();
-        let what = format!(
+        let request_line = format!(
             "{} {}{}",
             request.method(),
             server.trim_end_matches('/'),
             request.uri()
         );
-        log.headers(HEADERS, "request", request.headers());
-        let asked = Instant::now();
-        let answer = self.inner.call(request);
+        log.headers(LEVEL_HEADERS, "request", request.headers());
+
+        let started_at = Instant::now();
+        let response = self.inner.call(request);
         Box::pin(async move {
-            let answer = answer.await;
-            let took = asked.elapsed().as_millis();
-            match &answer {
-                Ok(answer) => {
-                    log.say(REQUESTS, || {
-                        format!("{what} {} in {took} ms", answer.status())
+            let response = response.await;
+            let elapsed_ms = started_at.elapsed().as_millis();
+            match &response {
+                Ok(response) => {
+                    log.write_line(LEVEL_REQUESTS, || {
+                        format!("{request_line} {} in {elapsed_ms} ms", response.status())
                     });
-                    log.headers(BODIES, "answer", answer.headers());
+                    log.headers(LEVEL_BODIES, "answer", response.headers());
                 }
-                Err(why) => log.say(REQUESTS, || format!("{what} failed after {took} ms: {why}")),
+                Err(why) => log.write_line(LEVEL_REQUESTS, || {
+                    format!("{request_line} failed after {elapsed_ms} ms: {why}")
+                }),
             }
-            answer
+            response
         })
     }
 
@@ -226,85 +237,4 @@ where
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Mutex;
-
-    use super::*;
-
-    fn lines(level: u8, write: impl FnOnce(&Log)) -> Vec<String> {
-        let lines = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&lines);
-        write(&Log::new(level, move |line| {
-            kept.lock().unwrap().push(line.to_owned());
-        }));
-        lines.lock().unwrap().clone()
-    }
-
-    #[test]
-    fn secrets_are_in_no_body() {
-        let pod = r#"{"kind":"Pod","metadata":{"name":"db-0","annotations":
-            {"kubectl.kubernetes.io/last-applied-configuration":"hunter2"}},
-            "spec":{"containers":[{"name":"mariadb","env":[{"name":"MARIADB_ROOT_PASSWORD","value":"hunter2"}]}]}}"#;
-        let secret =
-            r#"{"kind":"Secret","metadata":{"name":"root"},"data":{"password":"hunter2"}}"#;
-        let list = format!(r#"{{"kind":"SecretList","items":[{secret}]}}"#);
-        let inside = format!(r#"{{"kind":"List","items":[{secret}]}}"#);
-        for body in [pod, secret, &list, &inside, "password=hunter2"] {
-            let shown = shown(body);
-            assert!(
-                shown.contains("not shown") && !shown.contains("hunter2"),
-                "{shown}"
-            );
-        }
-        assert!(shown(pod).contains(r#""name":"db-0""#));
-    }
-
-    #[test]
-    fn changes_are_logged_at_any_level_but_only_on_request() {
-        let pod = serde_json::json!({"kind": "Pod", "spec": {"containers": [{"env": [{"name": "PASSWORD", "value": "hunter2"}]}]}});
-        let told = |changes: bool| {
-            lines(0, |log| {
-                log.clone().with_changes(changes).change(
-                    "POST",
-                    "/api/v1/namespaces/shop/pods?",
-                    &pod,
-                );
-            })
-        };
-        assert!(told(false).is_empty());
-        let told = told(true);
-        assert_eq!(told[0], "POST /api/v1/namespaces/shop/pods?");
-        assert!(
-            told[1].contains("PASSWORD") && !told[1].contains("hunter2"),
-            "{told:?}"
-        );
-    }
-
-    #[test]
-    fn secrets_are_in_no_header() {
-        let mut headers = HeaderMap::new();
-        headers.insert(header::AUTHORIZATION, "Bearer hunter2".parse().unwrap());
-        headers.insert(header::ACCEPT, "application/json".parse().unwrap());
-        let told = lines(HEADERS, |log| log.headers(HEADERS, "request", &headers));
-        assert_eq!(
-            told,
-            [
-                "  request authorization: (not shown)",
-                "  request accept: application/json"
-            ]
-        );
-    }
-
-    #[test]
-    fn bodies_are_cut_at_8_and_whole_at_9() {
-        let body = format!(r#"{{"kind":"{}"}}"#, "é".repeat(CUT));
-        assert!(lines(7, |log| log.body(&body)).is_empty());
-        let cut = lines(8, |log| log.body(&body)).concat();
-        assert!(
-            cut.len() < 1200 && cut.ends_with(" [truncated: 2059 bytes in total, see -v=9]"),
-            "{cut}"
-        );
-        assert_eq!(lines(9, |log| log.body(&body)), [format!("  body: {body}")]);
-        assert!(lines(0, |log| log.body(&body)).is_empty());
-    }
-}
+mod tests;

@@ -11,16 +11,15 @@ use kube::core::params::{GetParams, ListParams};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use link::{ActiveClient, Link};
-use log::Log;
-use trouble::Trouble;
+use client_provider::{ActiveClient, ClientProvider};
+use error::ApiError;
+use log::RequestLog;
 
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
 
 pub mod backoff;
 pub mod connect;
-pub mod custody;
 pub mod deployments;
 pub mod disruption;
 pub mod exec;
@@ -31,8 +30,9 @@ pub mod log;
 pub mod names;
 pub mod neighbours;
 pub mod objects;
+pub mod other_writers;
 pub mod pod_log;
-pub mod reach;
+pub mod reachability;
 pub mod script;
 pub mod secret;
 pub mod session;
@@ -42,38 +42,39 @@ pub mod volumes;
 pub mod watch;
 pub mod writes;
 
-mod access;
 mod channel;
+mod client_provider;
 mod credential;
+mod error;
+mod kubeconfig;
 mod layout;
-mod link;
 pub mod proxy;
 mod raw;
-mod trouble;
 pub mod versions;
 
-/// As often as kubectl.
-const MOST_REPEATS: u32 = 10;
+/// Maximum number of retries of one request; kubectl uses the same number.
+const MAX_RETRIES: u32 = 10;
 
 /// A connection to one API server as one user. Clones share connections and credentials.
 #[derive(Clone)]
 pub struct Api {
-    link: Link,
+    clients: ClientProvider,
     server: Arc<str>,
     namespace: Arc<str>,
     request_timeout: Option<Duration>,
-    log: Log,
-    /// Of the database servers' root account, if the user has named one.
+    log: RequestLog,
+    /// The password of the database servers' root account, if the user provided one.
     password: Option<Arc<Password>>,
 }
 
-/// A password. It goes into the stdin of an exec and nowhere else: not into argv, not into any text (safety G5).
+/// A database password. It is only ever sent through the stdin of an exec, never in argv or in a
+/// message (safety G5).
 pub struct Password(String);
 
 impl Password {
-    /// The password that the user typed; `None`: it was empty.
+    /// Wraps a password that the user typed; `None` if it is empty.
     #[must_use]
-    pub fn typed(text: String) -> Option<Self> {
+    pub fn from_input(text: String) -> Option<Self> {
         (!text.is_empty()).then_some(Self(text))
     }
 
@@ -92,33 +93,33 @@ pub struct PodRef {
 }
 
 impl PodRef {
-    /// The container that runs the server of one ordinal.
+    /// The container that runs the server of the member with this ordinal.
     #[must_use]
-    pub fn of(set: &StatefulSet, ordinal: Ordinal) -> Self {
+    pub fn for_member(set: &StatefulSet, ordinal: Ordinal) -> Self {
         Self {
             namespace: set.namespace.clone(),
-            name: ordinal.pod(&set.name),
-            container: set.layout.container.clone(),
+            name: ordinal.pod_name(&set.name),
+            container: set.layout.server_container.clone(),
         }
     }
 }
 
-/// A request to the API server, in the terms of a role's rules.
+/// A request to the API server, described as in an RBAC rule.
 #[derive(Clone, Copy, Debug)]
 struct ApiRequest<'a> {
     verb: &'static str,
-    /// `/api/v1`, `/apis/apps/v1` …
+    /// The path of the API group, such as `/api/v1` or `/apis/apps/v1`.
     group: &'static str,
     /// Plural name, with the sub-resource: `pods/exec`.
     resource: &'static str,
-    /// `None`: cluster-wide.
+    /// The namespace, or `None` for a cluster-wide request.
     namespace: Option<&'a str>,
     name: Option<&'a str>,
 }
 
 impl ApiRequest<'_> {
-    /// The permission that it requires, as in `kubectl auth can-i VERB RESOURCE`.
-    fn permission(&self) -> String {
+    /// The permission that the request requires, as in `kubectl auth can-i VERB RESOURCE`.
+    fn required_permission(&self) -> String {
         let api_group = self
             .group
             .strip_prefix("/apis/")
@@ -127,7 +128,7 @@ impl ApiRequest<'_> {
             || self.resource.to_owned(),
             |group| format!("{}.{group}", self.resource),
         );
-        let place = match self.namespace {
+        let scope = match self.namespace {
             Some(namespace) => format!(" in namespace {namespace}"),
             None if matches!(
                 self.resource,
@@ -138,22 +139,24 @@ impl ApiRequest<'_> {
             }
             None => " in all namespaces".to_owned(),
         };
-        format!("{} {resource}{place}", self.verb)
+
+        format!("{} {resource}{scope}", self.verb)
     }
 
-    /// The collection's path.
-    fn path(&self) -> Result<String, Trouble> {
+    /// The URL path of the resource's collection. Fails if a name contains invalid characters.
+    fn collection_path(&self) -> Result<String, ApiError> {
         // Names reach the path as they are; a name with a slash would request something else.
         for name in [self.namespace, self.name].into_iter().flatten() {
-            let proper = |byte: u8| {
+            let is_allowed = |byte: u8| {
                 byte.is_ascii_lowercase()
                     || byte.is_ascii_digit()
                     || matches!(byte, b'-' | b'.' | b':')
             };
-            if name.is_empty() || !name.bytes().all(proper) {
-                return Err(Trouble::bad_name(self, name));
+            if name.is_empty() || !name.bytes().all(is_allowed) {
+                return Err(ApiError::invalid_name(self, name));
             }
         }
+
         let resource = self.resource.split('/').next().unwrap_or(self.resource);
         Ok(match self.namespace {
             Some(namespace) => format!("{}/namespaces/{namespace}/{resource}", self.group),
@@ -163,13 +166,13 @@ impl ApiRequest<'_> {
 }
 
 impl Api {
-    /// The namespace of the flags, of the context, or `default`.
+    /// The namespace from the flags or the kubeconfig context, or else `default`.
     #[must_use]
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// The same connection, with a password for the database servers that it reaches.
+    /// Returns this connection with a password for the database servers.
     #[must_use]
     pub fn with_password(self, password: Password) -> Self {
         Self {
@@ -178,7 +181,8 @@ impl Api {
         }
     }
 
-    /// The same connection, for a server whose account needs no password.
+    /// Returns a copy of this connection without the password, for a server whose account needs
+    /// none.
     #[must_use]
     pub fn without_password(&self) -> Self {
         Self {
@@ -187,7 +191,7 @@ impl Api {
         }
     }
 
-    /// The password that the user has named.
+    /// The database password, if the user provided one.
     #[must_use]
     pub fn password(&self) -> Option<&Password> {
         self.password.as_deref()
@@ -199,164 +203,214 @@ impl Api {
         &self.server
     }
 
-    /// Tells the user, at every level of the log, how requests are about to be used.
+    /// Prints a notice about upcoming requests, at every verbosity.
     pub fn notify(&self, line: &str) {
         self.log.notify(line);
     }
 
-    /// The same connection, which shows every request that changes something.
+    /// Returns this connection with the logging of mutating requests turned on or off.
     #[must_use]
-    pub fn showing_changes(self, changes: bool) -> Self {
+    pub fn with_change_logging(self, should_log_changes: bool) -> Self {
         Self {
-            log: self.log.clone().with_changes(changes),
+            log: self.log.clone().with_change_logging(should_log_changes),
             ..self
         }
     }
 
-    /// Renews what is about to expire before a deadline starts: a login may take longer than a request. A failure shows in
-    /// the request that follows, which tries once more.
-    async fn fresh_credential(&self) {
-        self.link.current().await;
+    /// Renews a credential that is about to expire. Call it before a deadline starts, because a
+    /// login may take longer than a request. If the renewal fails, the next request tries once more
+    /// and reports the error.
+    async fn refresh_credential(&self) {
+        self.clients.active_client().await;
     }
 
-    /// Whether the request can be repeated with another credential: after a 401, the API server has changed nothing.
-    async fn has_another_credential(
+    /// Replaces the credential after a 401, and returns whether the request can be sent again. That
+    /// is safe, because the API server has changed nothing.
+    async fn renew_rejected_credential(
         &self,
-        ask: &ApiRequest<'_>,
+        api_request: &ApiRequest<'_>,
         used: &ActiveClient,
-        trouble: &Trouble,
-    ) -> Result<bool, Trouble> {
-        if trouble.code != Some(401) {
+        api_error: &ApiError,
+    ) -> Result<bool, ApiError> {
+        if api_error.code != Some(401) {
             return Ok(false);
         }
-        self.link
-            .replaced(used)
+
+        self.clients
+            .replace_credential(used)
             .await
-            .map_err(|plugin| Trouble::no_credential(ask, &plugin))
+            .map_err(|plugin_error| ApiError::from_plugin_error(api_request, &plugin_error))
     }
 
-    /// One GET of one object.
-    async fn get<T: DeserializeOwned>(&self, ask: &ApiRequest<'_>) -> Result<T, Trouble> {
-        let request =
-            Request::new(ask.path()?).get(ask.name.unwrap_or_default(), &GetParams::default());
-        self.ask(ask, request).await
-    }
-
-    /// One GET of one page of a list.
-    async fn page<T: DeserializeOwned>(
+    /// Reads one object.
+    async fn get_object<T: DeserializeOwned>(
         &self,
-        ask: &ApiRequest<'_>,
+        api_request: &ApiRequest<'_>,
+    ) -> Result<T, ApiError> {
+        let request = Request::new(api_request.collection_path()?)
+            .get(api_request.name.unwrap_or_default(), &GetParams::default());
+        self.send_for_json(api_request, request).await
+    }
+
+    /// Reads one page of a list.
+    async fn get_list_page<T: DeserializeOwned>(
+        &self,
+        api_request: &ApiRequest<'_>,
         params: &ListParams,
-    ) -> Result<T, Trouble> {
-        let request = Request::new(ask.path()?).list(params);
-        self.ask(ask, request).await
+    ) -> Result<T, ApiError> {
+        let request = Request::new(api_request.collection_path()?).list(params);
+        self.send_for_json(api_request, request).await
     }
 
-    async fn ask<T: DeserializeOwned>(
+    async fn send_for_json<T: DeserializeOwned>(
         &self,
-        ask: &ApiRequest<'_>,
+        api_request: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
-    ) -> Result<T, Trouble> {
-        let text = self.text(ask, request).await?;
-        self.log.body(&text);
+    ) -> Result<T, ApiError> {
+        let text = self.send_for_text(api_request, request).await?;
+        self.log.log_body(&text);
         serde_json::from_str(&text)
-            .map_err(|problem| Trouble::unreadable(ask, &self.server, &problem))
+            .map_err(|problem| ApiError::invalid_response(api_request, &self.server, &problem))
     }
 
-    /// The body of the response. It is not logged here: the log of a server may contain secrets.
-    async fn text(
+    /// Sends the request and returns the body of the response. The body is not logged here, because
+    /// the log of a server may contain secrets.
+    async fn send_for_text(
         &self,
-        ask: &ApiRequest<'_>,
+        api_request: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, ApiError> {
         let request = request.map_err(|problem| {
-            Trouble::from_kube(ask, &self.server, kube::Error::BuildRequest(problem))
+            ApiError::from_kube(
+                api_request,
+                &self.server,
+                kube::Error::BuildRequest(problem),
+            )
         })?;
-        let current = self.link.current().await;
-        let answer = self.repeated(ask, &current.client, &request).await;
-        if let Err(trouble) = &answer
-            && self.has_another_credential(ask, &current, trouble).await?
+
+        let current = self.clients.active_client().await;
+        let response = self
+            .send_with_retries(api_request, &current.client, &request)
+            .await;
+        if let Err(api_error) = &response
+            && self
+                .renew_rejected_credential(api_request, &current, api_error)
+                .await?
         {
             return self
-                .repeated(ask, &self.link.current().await.client, &request)
+                .send_with_retries(
+                    api_request,
+                    &self.clients.active_client().await.client,
+                    &request,
+                )
                 .await;
         }
-        answer
+
+        response
     }
 
-    /// Repeats a read as long as the API server requests that and the time limit of a request allows it. A write is sent once: its caller
-    /// must check the result before it sends another one.
-    async fn repeated(
+    /// Sends the request, and retries a read as long as the API server asks for that and the
+    /// request timeout allows it. A write is sent once: its caller must check the result before it
+    /// sends another one.
+    async fn send_with_retries(
         &self,
-        ask: &ApiRequest<'_>,
+        api_request: &ApiRequest<'_>,
         client: &Client,
         request: &http::Request<Vec<u8>>,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, ApiError> {
         let limit = self
             .request_timeout
             .map(|limit| (limit, Instant::now() + limit));
-        let (mut refused, mut repeats) = (None, 0);
+        let mut last_error = None;
+        let mut retries = 0;
+
         loop {
-            let answer = self.once(ask, client, request.clone());
-            let answer = match limit {
-                Some((limit, end)) => match timeout_at(end, answer).await {
-                    Ok(answer) => answer,
+            let response = self.send_once(api_request, client, request.clone());
+            let response = match limit {
+                Some((limit, deadline)) => match timeout_at(deadline, response).await {
+                    Ok(response) => response,
                     Err(_) => {
-                        return Err(
-                            refused.unwrap_or_else(|| Trouble::timed_out(ask, &self.server, limit))
-                        );
+                        return Err(last_error.unwrap_or_else(|| {
+                            ApiError::timed_out(api_request, &self.server, limit)
+                        }));
                     }
                 },
-                None => answer.await,
+                None => response.await,
             };
-            let (trouble, again) = match answer {
+            let (api_error, retry_after) = match response {
                 Ok(text) => return Ok(text),
                 Err(refusal) => refusal,
             };
-            let in_time =
-                |pause: &Duration| limit.is_none_or(|(_, end)| Instant::now() + *pause < end);
-            let Some(pause) = again
-                .filter(in_time)
-                .filter(|_| request.method() == http::Method::GET && repeats < MOST_REPEATS)
-            else {
-                return Err(trouble);
+
+            let ends_before_deadline = |pause: &Duration| {
+                limit.is_none_or(|(_, deadline)| Instant::now() + *pause < deadline)
             };
-            (refused, repeats) = (Some(trouble), repeats + 1);
+            let Some(pause) = retry_after
+                .filter(ends_before_deadline)
+                .filter(|_| request.method() == http::Method::GET && retries < MAX_RETRIES)
+            else {
+                return Err(api_error);
+            };
+
+            (last_error, retries) = (Some(api_error), retries + 1);
             sleep(pause).await;
         }
     }
 
-    /// An error includes the delay that the API server requests before the next attempt (`Retry-After`).
-    async fn once(
+    /// Sends the request once. An error includes the delay that the API server requests before the
+    /// next attempt (`Retry-After`).
+    async fn send_once(
         &self,
-        ask: &ApiRequest<'_>,
+        api_request: &ApiRequest<'_>,
         client: &Client,
         request: http::Request<Vec<u8>>,
-    ) -> Result<String, (Trouble, Option<Duration>)> {
-        let failed = |problem| (Trouble::from_kube(ask, &self.server, problem), None);
-        let answer = client.send(request.map(Body::from)).await.map_err(failed)?;
-        let status = answer.status();
-        let again = answer
+    ) -> Result<String, (ApiError, Option<Duration>)> {
+        let to_error = |problem| {
+            (
+                ApiError::from_kube(api_request, &self.server, problem),
+                None,
+            )
+        };
+        let response = client
+            .send(request.map(Body::from))
+            .await
+            .map_err(to_error)?;
+        let status = response.status();
+        let retry_after = response
             .headers()
             .get(http::header::RETRY_AFTER)
             .and_then(|after| after.to_str().ok()?.parse().ok());
-        let body = answer
+        let body = response
             .into_body()
             .collect()
             .await
-            .map_err(failed)?
+            .map_err(to_error)?
             .to_bytes();
+
         if status.is_client_error() || status.is_server_error() {
-            let trouble = Trouble::answered(ask, &self.server, status.as_u16(), &words(&body));
-            let asks = status == http::StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
-            return Err((trouble, again.filter(|_| asks).map(Duration::from_secs)));
+            let api_error = ApiError::from_status(
+                api_request,
+                &self.server,
+                status.as_u16(),
+                &error_message(&body),
+            );
+            let is_retryable =
+                status == http::StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
+            return Err((
+                api_error,
+                retry_after
+                    .filter(|_| is_retryable)
+                    .map(Duration::from_secs),
+            ));
         }
-        String::from_utf8(body.to_vec()).map_err(|problem| failed(kube::Error::FromUtf8(problem)))
+
+        String::from_utf8(body.to_vec()).map_err(|problem| to_error(kube::Error::FromUtf8(problem)))
     }
 }
 
-/// The message of an error: that of a `Status`, or the text of a proxy.
-fn words(body: &[u8]) -> String {
+/// Extracts the message from an error response: that of a `Status` object, or the plain text of a
+/// proxy.
+fn error_message(body: &[u8]) -> String {
     let status: Option<serde_json::Value> = serde_json::from_slice(body).ok();
     let message = status
         .as_ref()

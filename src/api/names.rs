@@ -10,16 +10,16 @@ use serde::Deserialize;
 
 use crate::failure::Failure;
 
+use super::error::ApiError;
 use super::flags::ConnectionFlags;
-use super::objects::Scope;
-use super::raw::Named;
-use super::trouble::Trouble;
-use super::{Api, ApiRequest, access};
+use super::objects::NamespaceScope;
+use super::raw::NamedObject;
+use super::{Api, ApiRequest, kubeconfig};
 
-/// More names than a user reads; one page, so one request.
-const MOST: u32 = 500;
-/// Requests only the metadata of the objects.
-const NAMES_ONLY: HeaderValue = HeaderValue::from_static(
+/// Maximum number of names to offer. That is more than a user reads, and fits in one request.
+const MAX_NAMES: u32 = 500;
+/// The `Accept` header that requests only the metadata of objects.
+const ACCEPT_METADATA_ONLY: HeaderValue = HeaderValue::from_static(
     "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json",
 );
 
@@ -31,20 +31,25 @@ pub struct KubeconfigNames {
     pub users: Vec<String>,
 }
 
-/// Reads the kubeconfig, without any request.
-///
-/// # Errors
-/// It cannot be read.
-pub fn kubeconfig(
+/// Reads the names of the contexts, clusters and users in the kubeconfig.
+pub fn read_kubeconfig_names(
     flags: &ConnectionFlags,
     env: &BTreeMap<String, String>,
     home: Option<&Path>,
 ) -> Result<KubeconfigNames, Failure> {
-    let read = access::load(flags, env, home)?;
+    let kubeconfig = kubeconfig::load_kubeconfig(flags, env, home)?;
     Ok(KubeconfigNames {
-        contexts: read.contexts.into_iter().map(|entry| entry.name).collect(),
-        clusters: read.clusters.into_iter().map(|entry| entry.name).collect(),
-        users: read
+        contexts: kubeconfig
+            .contexts
+            .into_iter()
+            .map(|entry| entry.name)
+            .collect(),
+        clusters: kubeconfig
+            .clusters
+            .into_iter()
+            .map(|entry| entry.name)
+            .collect(),
+        users: kubeconfig
             .auth_infos
             .into_iter()
             .map(|entry| entry.name)
@@ -52,59 +57,51 @@ pub fn kubeconfig(
     })
 }
 
-/// Namespaces.
-///
-/// # Errors
-/// No response; a missing permission.
-pub async fn namespaces(api: &Api) -> Result<Vec<String>, Failure> {
-    Ok(names(api, "/api/v1", "namespaces", Scope::AllNamespaces).await?)
+pub async fn list_namespace_names(api: &Api) -> Result<Vec<String>, Failure> {
+    Ok(list_object_names(api, "/api/v1", "namespaces", NamespaceScope::AllNamespaces).await?)
 }
 
-/// Nodes.
-///
-/// # Errors
-/// No response; a missing permission.
-pub async fn nodes(api: &Api) -> Result<Vec<String>, Failure> {
-    Ok(names(api, "/api/v1", "nodes", Scope::AllNamespaces).await?)
+pub async fn list_node_names(api: &Api) -> Result<Vec<String>, Failure> {
+    Ok(list_object_names(api, "/api/v1", "nodes", NamespaceScope::AllNamespaces).await?)
 }
 
-/// The operator's MariaDB objects of a namespace.
-///
-/// # Errors
-/// No response; a missing permission; the operator's kinds are not installed.
-pub async fn mariadbs(api: &Api, namespace: &str) -> Result<Vec<String>, Failure> {
-    Ok(names(
+/// Lists the names of the MariaDB objects in a namespace. Fails if the CRDs of mariadb-operator are
+/// not installed.
+pub async fn list_mariadb_names(api: &Api, namespace: &str) -> Result<Vec<String>, Failure> {
+    Ok(list_object_names(
         api,
         "/apis/k8s.mariadb.com/v1alpha1",
         "mariadbs",
-        Scope::Namespace(namespace),
+        NamespaceScope::Namespace(namespace),
     )
     .await?)
 }
 
 #[derive(Deserialize)]
 struct NameList {
-    items: Option<Vec<Named>>,
+    items: Option<Vec<NamedObject>>,
 }
 
-async fn names(
+async fn list_object_names(
     api: &Api,
     group: &'static str,
     resource: &'static str,
-    scope: Scope<'_>,
-) -> Result<Vec<String>, Trouble> {
-    let ask = ApiRequest {
+    scope: NamespaceScope<'_>,
+) -> Result<Vec<String>, ApiError> {
+    let api_request = ApiRequest {
         verb: "list",
         group,
         resource,
         namespace: scope.namespace(),
         name: None,
     };
-    let mut request = Request::new(ask.path()?).list(&ListParams::default().limit(MOST));
+    let mut request =
+        Request::new(api_request.collection_path()?).list(&ListParams::default().limit(MAX_NAMES));
     if let Ok(request) = &mut request {
-        request.headers_mut().insert(ACCEPT, NAMES_ONLY);
+        request.headers_mut().insert(ACCEPT, ACCEPT_METADATA_ONLY);
     }
-    let list: NameList = api.ask(&ask, request).await?;
+
+    let list: NameList = api.send_for_json(&api_request, request).await?;
     Ok(list
         .items
         .unwrap_or_default()

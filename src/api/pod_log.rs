@@ -11,28 +11,30 @@ use tokio::time::timeout;
 
 use crate::model::fact::{Fact, Why};
 
-use super::trouble::Trouble;
+use super::error::ApiError;
 use super::{Api, ApiRequest, PodRef};
 
-/// The maximum number of bytes. The API server removes the end, not the beginning, so the limit that matters is the number of lines.
-const MAX_LOG: u64 = 4 << 20;
-/// The response of the kubelet if the file does not exist. It has status 200, like a log.
-const NO_FILE: &str = "unable to retrieve container logs for ";
+/// Maximum size of a log. The API server cuts off the end, not the beginning, so the number of
+/// lines is the limit that matters.
+const MAX_LOG_BYTES: u64 = 4 << 20;
+/// How the kubelet's response starts if the log file does not exist. That response has status 200,
+/// like a log.
+const MISSING_LOG_PREFIX: &str = "unable to retrieve container logs for ";
 
 /// Which part of a container's logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogPart {
-    /// Of the current run, or else of the last one.
+    /// The log of the container's current run, or of its last run if it is stopped.
     Latest,
-    /// Of the run before the current one, or else of the last one.
+    /// The log of the run before the current one, or of the last run if the container is stopped.
     Previous,
-    /// Of the current run, from now on.
+    /// The log of the current run, from this time on.
     Since(Timestamp),
 }
 
-/// The end of a log, up to `lines` lines.
-pub async fn log_end(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact<String> {
-    let ask = ApiRequest {
+/// Reads the last `lines` lines of a container's log.
+pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact<String> {
+    let api_request = ApiRequest {
         verb: "get",
         group: "/api/v1",
         resource: "pods/log",
@@ -42,7 +44,7 @@ pub async fn log_end(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact
     let params = LogParams {
         container: Some(pod.container.clone()),
         tail_lines: Some(lines),
-        limit_bytes: i64::try_from(MAX_LOG).ok(),
+        limit_bytes: i64::try_from(MAX_LOG_BYTES).ok(),
         previous: part == LogPart::Previous,
         since_time: if let LogPart::Since(moment) = part {
             Some(moment)
@@ -51,85 +53,63 @@ pub async fn log_end(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact
         },
         ..LogParams::default()
     };
+
     let log = async {
-        let request = Request::new(ask.path()?).logs(&pod.name, &params);
+        let request = Request::new(api_request.collection_path()?).logs(&pod.name, &params);
         let request = request.map_err(|problem| {
-            Trouble::from_kube(&ask, &api.server, kube::Error::BuildRequest(problem))
+            ApiError::from_kube(
+                &api_request,
+                &api.server,
+                kube::Error::BuildRequest(problem),
+            )
         })?;
-        api.fresh_credential().await;
+        api.refresh_credential().await;
         let limit = api.request_timeout.unwrap_or(Duration::MAX);
-        timeout(limit, read(api, &ask, request))
+        timeout(limit, read_log_bytes(api, &api_request, request))
             .await
-            .map_err(|_| Trouble::timed_out(&ask, &api.server, limit))?
+            .map_err(|_| ApiError::timed_out(&api_request, &api.server, limit))?
     };
+
     match log.await {
-        Ok(bytes) => printable(&String::from_utf8_lossy(&bytes)),
-        Err(trouble) => Fact::Unknown(trouble.into()),
+        Ok(bytes) => sanitize_log(&String::from_utf8_lossy(&bytes)),
+        Err(api_error) => Fact::Unknown(api_error.into()),
     }
 }
 
-/// `-v` does not print the response: the log of a server may contain secrets, and bytes that are not UTF-8.
-async fn read(
+/// Reads a log without showing it in `-v`: the log of a server may contain secrets, and bytes that
+/// are not UTF-8.
+async fn read_log_bytes(
     api: &Api,
-    ask: &ApiRequest<'_>,
+    api_request: &ApiRequest<'_>,
     request: http::Request<Vec<u8>>,
-) -> Result<Vec<u8>, Trouble> {
+) -> Result<Vec<u8>, ApiError> {
     let body = api
-        .link
-        .current()
+        .clients
+        .active_client()
         .await
         .client
         .request_stream(request)
         .await;
-    let body = body.map_err(|problem| Trouble::from_kube(ask, &api.server, problem))?;
+    let body = body.map_err(|problem| ApiError::from_kube(api_request, &api.server, problem))?;
+
     let mut bytes = Vec::new();
-    let read = body.take(MAX_LOG).read_to_end(&mut bytes).await;
-    read.map_err(|problem| Trouble::broke(ask, &api.server, &problem))?;
+    let read = body.take(MAX_LOG_BYTES).read_to_end(&mut bytes).await;
+    read.map_err(|problem| ApiError::from_io_error(api_request, &api.server, &problem))?;
     Ok(bytes)
 }
 
-fn printable(log: &str) -> Fact<String> {
-    if log.starts_with(NO_FILE) {
+fn sanitize_log(log: &str) -> Fact<String> {
+    if log.starts_with(MISSING_LOG_PREFIX) {
         return Fact::Unknown(Why::Failed("the node no longer has this log".to_owned()));
     }
     let is_unsafe = |c: char| c != '\n' && (c.is_control() || is_invisible(c));
     Fact::Known(strip_str(log).to_string().replace(is_unsafe, " "))
 }
 
-/// Characters that change the text direction, or have no width.
+/// Whether the character changes the text direction or has no width.
 const fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_log_has_no_control_characters() {
-        let wild = "\u{1b}[31mred\u{1b}[0m \u{1b}]0;title\u{7}bell\u{7} back\u{8}\r\u{202e}over\u{9b}2J\nnext\ttab";
-        let Fact::Known(text) = printable(wild) else {
-            panic!("no log")
-        };
-        assert_eq!(text.lines().count(), 2);
-        assert!(
-            text.starts_with("red ") && text.ends_with("next tab"),
-            "{text:?}"
-        );
-        assert!(
-            text.chars()
-                .all(|c| c == '\n' || !(c.is_control() || is_invisible(c))),
-            "{text:?}"
-        );
-        assert!(!text.contains("title"), "{text:?}");
-    }
-
-    #[test]
-    fn a_lost_log_is_no_log() {
-        assert!(
-            printable("unable to retrieve container logs for containerd://0123")
-                .known()
-                .is_err()
-        );
-    }
-}
+mod tests;

@@ -1,44 +1,48 @@
-//! Which proxy is used for the API server, if any, by the rules of kubectl (Go's `http.ProxyFromEnvironment`).
+//! Which proxy is used for the API server, if any, by the rules of kubectl (Go's
+//! `http.ProxyFromEnvironment`).
 //!
-//! kube 5.0.0 compares `NO_PROXY` with the proxy instead of the server, so its own rules are not used.
+//! kube 5.0.0 compares `NO_PROXY` with the proxy instead of the server, so its own rules are not
+//! used.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use http::Uri;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 
 /// The proxy for `server`: `proxy-url` of the cluster, else the one in the environment.
 ///
 /// # Errors
 /// The address of the proxy is no URL, or has a scheme that is not supported.
-pub fn choose(
+pub fn choose_proxy(
     server: &Uri,
     configured: Option<&str>,
     env: &BTreeMap<String, String>,
 ) -> Result<Option<Uri>, Failure> {
     if let Some(text) = configured.filter(|text| !text.is_empty()) {
         // `proxy-url` applies to exactly this cluster, so `NO_PROXY` does not matter.
-        return parse("proxy-url of the cluster in the kubeconfig", text).map(Some);
+        return parse_proxy_url("proxy-url of the cluster in the kubeconfig", text).map(Some);
     }
+
     let names = if server.scheme_str() == Some("http") {
         ["HTTP_PROXY", "http_proxy"]
     } else {
         ["HTTPS_PROXY", "https_proxy"]
     };
-    let Some((name, text)) = first_set(env, &names) else {
+    let Some((name, text)) = first_nonempty_var(env, &names) else {
         return Ok(None);
     };
-    let excluded = first_set(env, &["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
+
+    let excluded = first_nonempty_var(env, &["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
     if is_excluded(server, excluded) {
         Ok(None)
     } else {
-        parse(name, text).map(Some)
+        parse_proxy_url(name, text).map(Some)
     }
 }
 
-fn first_set<'a>(
+fn first_nonempty_var<'a>(
     env: &'a BTreeMap<String, String>,
     names: &[&'static str],
 ) -> Option<(&'static str, &'a str)> {
@@ -49,7 +53,7 @@ fn first_set<'a>(
     })
 }
 
-fn parse(source: &str, text: &str) -> Result<Uri, Failure> {
+fn parse_proxy_url(source: &str, text: &str) -> Result<Uri, Failure> {
     let with_scheme = if text.contains("://") {
         text.to_owned()
     } else {
@@ -57,24 +61,26 @@ fn parse(source: &str, text: &str) -> Result<Uri, Failure> {
     };
     // For both, the proxy resolves names.
     let with_scheme = with_scheme.replacen("socks5h://", "socks5://", 1);
-    let shown = without_password(text);
+
+    let redacted_url = redact_userinfo(text);
     let uri: Uri = with_scheme.parse().map_err(|problem| {
         Failure::new(
-            Kind::Usage,
-            format!("the proxy {shown:?} ({source}) is no URL: {problem}"),
+            FailureKind::Usage,
+            format!("the proxy {redacted_url:?} ({source}) is no URL: {problem}"),
         )
     })?;
+
     if matches!(uri.scheme_str(), Some("http" | "https" | "socks5")) && uri.host().is_some() {
         return Ok(uri);
     }
     Err(Failure::new(
-        Kind::Usage,
-        format!("the proxy {shown:?} ({source}) is of a kind that is not supported"),
+        FailureKind::Usage,
+        format!("the proxy {redacted_url:?} ({source}) is of a kind that is not supported"),
     )
     .hint("use a proxy whose URL begins with http://, https:// or socks5://"))
 }
 
-fn without_password(text: &str) -> String {
+fn redact_userinfo(text: &str) -> String {
     match (text.find("://"), text.rfind('@')) {
         (Some(scheme), Some(at)) if scheme + 3 <= at => {
             format!("{}…{}", &text[..scheme + 3], &text[at..])
@@ -84,7 +90,8 @@ fn without_password(text: &str) -> String {
     }
 }
 
-/// Whether the list excludes `server` from the proxy. Loopback addresses are always excluded.
+/// Whether the `NO_PROXY` list excludes `server` from the proxy. Loopback addresses are always
+/// excluded.
 fn is_excluded(server: &Uri, list: &str) -> bool {
     let host = server
         .host()
@@ -100,10 +107,12 @@ fn is_excluded(server: &Uri, list: &str) -> bool {
         } else {
             443
         });
+
     let address: Option<IpAddr> = host.parse().ok();
     if host == "localhost" || address.is_some_and(|address| address.is_loopback()) {
         return true;
     }
+
     list.split(',')
         .map(|item| item.trim().to_lowercase())
         .filter(|item| !item.is_empty())
@@ -117,10 +126,11 @@ fn is_excluded(server: &Uri, list: &str) -> bool {
 fn address_matches(address: IpAddr, port: u16, item: &str) -> bool {
     if let Some((network, bits)) = item.split_once('/') {
         return match (network.parse(), bits.parse()) {
-            (Ok(network), Ok(bits)) => in_network(address, network, bits),
+            (Ok(network), Ok(bits)) => is_in_network(address, network, bits),
             _ => false,
         };
     }
+
     let (item, item_port) = split_port(item);
     item_port.is_none_or(|item_port| item_port == port)
         && item
@@ -130,7 +140,7 @@ fn address_matches(address: IpAddr, port: u16, item: &str) -> bool {
             .is_ok_and(|item| item == address)
 }
 
-fn in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
+fn is_in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
     let (a, n, width) = match (address, network) {
         (IpAddr::V4(a), IpAddr::V4(n)) => (u128::from(a.to_bits()), u128::from(n.to_bits()), 32),
         (IpAddr::V6(a), IpAddr::V6(n)) => (a.to_bits(), n.to_bits(), 128),
@@ -139,12 +149,14 @@ fn in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
     bits <= width && (bits == 0 || (a ^ n) >> (width - bits) == 0)
 }
 
-/// `example.com` matches the name and all subdomains, `.example.com` and `*.example.com` only subdomains.
+/// Whether a `NO_PROXY` item matches a host name. `example.com` matches the name and all
+/// subdomains, `.example.com` and `*.example.com` only subdomains.
 fn name_matches(host: &str, port: u16, item: &str) -> bool {
     let (item, item_port) = split_port(item);
     if item_port.is_some_and(|item_port| item_port != port) {
         return false;
     }
+
     let item = item
         .strip_prefix('*')
         .filter(|rest| rest.starts_with('.'))
@@ -173,74 +185,4 @@ fn split_port(item: &str) -> (&str, Option<u16>) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn env(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
-        pairs
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-            .collect()
-    }
-
-    #[test]
-    fn no_proxy_is_matched_with_the_server() {
-        for (server, list, excluded) in [
-            ("https://api.example.com:6443", "", false),
-            ("https://api.example.com:6443", "*", true),
-            ("https://api.example.com:6443", "example.com", true),
-            ("https://api.example.com:6443", ".example.com", true),
-            ("https://api.example.com:6443", "*.example.com", true),
-            ("https://api.example.com:6443", "ample.com", false),
-            ("https://example.com", ".example.com", false),
-            ("https://example.com", "example.com", true),
-            ("https://API.example.com", "api.EXAMPLE.com", true),
-            ("https://api.example.com:6443", "example.com:6443", true),
-            ("https://api.example.com:6443", "example.com:443", false),
-            ("https://example.com", "example.com:443", true),
-            ("https://10.1.2.3:6443", "10.0.0.0/8", true),
-            ("https://11.1.2.3:6443", "10.0.0.0/8", false),
-            ("https://10.1.2.3:6443", "10.1.2.3", true),
-            ("https://10.1.2.3:6443", "10.1.2.3:443", false),
-            ("https://[fd00::5]:6443", "fd00::/8", true),
-            ("https://[fd00::5]:6443", "fd00::5", true),
-            // Empty items and a trailing comma are ignored.
-            ("https://10.1.2.3:6443", " ,localhost, 10.1.2.3 ,,", true),
-            ("https://10.1.2.3:6443", "nonsense/99,10.1.2.3/99", false),
-            ("https://127.0.0.1:6443", "", true),
-            ("https://localhost:6443", "", true),
-        ] {
-            assert_eq!(
-                is_excluded(&server.parse().unwrap(), list),
-                excluded,
-                "{server} {list:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn the_clusters_own_proxy_wins_then_the_environment_by_scheme() {
-        let https: Uri = "https://k8s.example.com".parse().unwrap();
-        let http: Uri = "http://k8s.example.com".parse().unwrap();
-        let both = env(&[
-            ("HTTPS_PROXY", "http://a:1"),
-            ("http_proxy", "b:2"),
-            ("NO_PROXY", "other.com,"),
-        ]);
-        let chosen = |server: &Uri, own, env: &BTreeMap<String, String>| {
-            choose(server, own, env).map(|proxy| proxy.map(|proxy| proxy.to_string()))
-        };
-        assert_eq!(chosen(&https, None, &both), Ok(Some("http://a:1/".into())));
-        assert_eq!(chosen(&http, None, &both), Ok(Some("http://b:2/".into())));
-        assert_eq!(chosen(&https, None, &env(&[])), Ok(None));
-        let off = env(&[("HTTPS_PROXY", "http://a:1"), ("NO_PROXY", "*")]);
-        assert_eq!(chosen(&https, None, &off), Ok(None));
-        assert_eq!(
-            chosen(&https, Some("socks5h://c:3"), &off),
-            Ok(Some("socks5://c:3/".into()))
-        );
-        let refused = chosen(&https, Some("ftp://user:secret@d"), &off).unwrap_err();
-        assert_eq!(refused.kind, Kind::Usage);
-        assert!(!refused.message.contains("secret"), "{refused}");
-    }
-}
+mod tests;

@@ -1,4 +1,5 @@
-//! The fields of Kubernetes objects that are read, as the API server returns them, and their conversion into `model`.
+//! The fields of Kubernetes objects that are read, as the API server returns them, and their
+//! conversion into `model`.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use super::layout::{self, PodTemplate};
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Metadata {
+pub(super) struct ObjectMetadata {
     name: String,
     namespace: String,
     uid: String,
@@ -22,28 +23,27 @@ pub(super) struct Metadata {
     deletion_timestamp: Option<Timestamp>,
     deletion_grace_period_seconds: Option<i64>,
     labels: BTreeMap<String, String>,
-    annotations: Annotations,
+    annotations: KnownAnnotations,
     owner_references: Vec<OwnerReference>,
     finalizers: Vec<String>,
 }
 
-/// The annotations that are read.
+/// The annotations that this program reads.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Annotations {
+struct KnownAnnotations {
     #[serde(rename = "kubectl-mariadb/copy-succeeded")]
     copy_succeeded: Option<String>,
     #[serde(rename = "volume.kubernetes.io/selected-node")]
-    volume_node: Option<String>,
+    selected_node: Option<String>,
     #[serde(rename = "volume.kubernetes.io/storage-provisioner")]
     provisioner: Option<String>,
     #[serde(rename = "argocd.argoproj.io/tracking-id")]
-    argo: Option<String>,
+    argo_tracking_id: Option<String>,
 }
 
-impl Metadata {
-    /// Namespace and name.
-    pub(super) fn place(self) -> (String, String) {
+impl ObjectMetadata {
+    pub(super) fn into_namespace_and_name(self) -> (String, String) {
         (self.namespace, self.name)
     }
 }
@@ -62,12 +62,12 @@ struct OwnerReference {
     controller: bool,
 }
 
-impl Metadata {
-    fn take_controller(&mut self) -> Option<model::Owner> {
+impl ObjectMetadata {
+    fn take_controller(&mut self) -> Option<model::ControllerRef> {
         let owner = std::mem::take(&mut self.owner_references)
             .into_iter()
             .find(|owner| owner.controller)?;
-        Some(model::Owner {
+        Some(model::ControllerRef {
             api_version: owner.api_version,
             kind: owner.kind,
             name: owner.name,
@@ -77,20 +77,20 @@ impl Metadata {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Named {
+pub(super) struct NamedObject {
     #[serde(default)]
-    pub metadata: Metadata,
+    pub metadata: ObjectMetadata,
 }
 
-impl Named {
+impl NamedObject {
     pub(super) fn name(&self) -> &str {
         &self.metadata.name
     }
 }
 
 #[derive(Deserialize)]
-pub(super) struct StatefulSet {
-    metadata: Metadata,
+pub(super) struct RawStatefulSet {
+    metadata: ObjectMetadata,
     spec: StatefulSetSpec,
     #[serde(default)]
     status: StatefulSetStatus,
@@ -100,31 +100,31 @@ pub(super) struct StatefulSet {
 #[serde(rename_all = "camelCase", default)]
 struct StatefulSetSpec {
     replicas: Option<u32>,
-    ordinals: Option<Ordinals>,
+    ordinals: Option<OrdinalsSpec>,
     service_name: String,
-    selector: Selector,
+    selector: MatchLabelsSelector,
     pod_management_policy: String,
-    update_strategy: UpdateStrategy,
-    persistent_volume_claim_retention_policy: Retention,
-    volume_claim_templates: Vec<Named>,
+    update_strategy: RawUpdateStrategy,
+    persistent_volume_claim_retention_policy: ClaimRetentionPolicy,
+    volume_claim_templates: Vec<NamedObject>,
     template: PodTemplate,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Ordinals {
+struct OrdinalsSpec {
     start: u32,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Selector {
+struct MatchLabelsSelector {
     match_labels: BTreeMap<String, String>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct UpdateStrategy {
+struct RawUpdateStrategy {
     r#type: String,
     rolling_update: Option<RollingUpdate>,
 }
@@ -133,13 +133,13 @@ struct UpdateStrategy {
 #[serde(rename_all = "camelCase", default)]
 struct RollingUpdate {
     partition: u32,
-    /// A number or a text.
+    /// A number, or a percentage as a string.
     max_unavailable: Option<serde_json::Value>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Retention {
+struct ClaimRetentionPolicy {
     when_deleted: String,
     when_scaled: String,
 }
@@ -152,8 +152,8 @@ struct StatefulSetStatus {
     update_revision: String,
 }
 
-impl StatefulSet {
-    /// `None`: it does not run MariaDB.
+impl RawStatefulSet {
+    /// Converts to the model type; `None` if the StatefulSet does not run MariaDB.
     pub(super) fn into_model(self) -> Option<model::StatefulSet> {
         let Self {
             mut metadata,
@@ -165,15 +165,17 @@ impl StatefulSet {
             .iter()
             .map(|claim| claim.name().to_owned())
             .collect();
-        let layout = layout::resolve(&spec.template, &claim_templates, &metadata.labels)?;
-        let omits = model::Omits {
-            ordinals: spec.ordinals.is_none(),
-            rolling_update: spec.update_strategy.rolling_update.is_none(),
+        let layout = layout::detect_layout(&spec.template, &claim_templates, &metadata.labels)?;
+
+        let omitted_fields = model::OmittedSpecFields {
+            omits_ordinals: spec.ordinals.is_none(),
+            omits_rolling_update: spec.update_strategy.rolling_update.is_none(),
         };
         let rolling = spec.update_strategy.rolling_update.unwrap_or_default();
-        let max_unavailable = rolling.max_unavailable.map(|most| {
-            most.as_str()
-                .map_or_else(|| most.to_string(), str::to_owned)
+        let max_unavailable = rolling.max_unavailable.map(|value| {
+            value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned)
         });
         let update_strategy = if spec.update_strategy.r#type == "OnDelete" {
             model::UpdateStrategy::OnDelete
@@ -182,26 +184,27 @@ impl StatefulSet {
                 partition: rolling.partition,
             }
         };
-        let parallel = spec.pod_management_policy == "Parallel";
+        let is_parallel = spec.pod_management_policy == "Parallel";
+
         Some(model::StatefulSet {
             owner: metadata.take_controller(),
             name: metadata.name,
             namespace: metadata.namespace,
             uid: metadata.uid,
             resource_version: metadata.resource_version,
-            created: metadata.creation_timestamp,
-            deletion: metadata.deletion_timestamp,
+            created_at: metadata.creation_timestamp,
+            deletion_timestamp: metadata.deletion_timestamp,
             generation: metadata.generation,
             observed_generation: status.observed_generation,
             // The API server adds the default, 1, to every object.
             replicas: spec.replicas.unwrap_or(1),
-            start: spec.ordinals.unwrap_or_default().start,
+            start_ordinal: spec.ordinals.unwrap_or_default().start,
             current_revision: status.current_revision,
             update_revision: status.update_revision,
             update_strategy,
             max_unavailable,
-            omits,
-            pod_management: if parallel {
+            omitted_fields,
+            pod_management: if is_parallel {
                 model::PodManagement::Parallel
             } else {
                 model::PodManagement::OrderedReady
@@ -219,17 +222,17 @@ impl StatefulSet {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Claim {
-    metadata: Metadata,
+pub(super) struct RawMemberClaim {
+    metadata: ObjectMetadata,
     #[serde(default)]
-    spec: ClaimSpec,
+    spec: MemberClaimSpec,
     #[serde(default)]
-    status: ClaimStatus,
+    status: MemberClaimStatus,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct ClaimSpec {
+struct MemberClaimSpec {
     access_modes: Vec<String>,
     storage_class_name: Option<String>,
     volume_name: Option<String>,
@@ -237,33 +240,34 @@ struct ClaimSpec {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct ClaimStatus {
+struct MemberClaimStatus {
     phase: String,
     capacity: BTreeMap<String, String>,
 }
 
-impl Claim {
+impl RawMemberClaim {
     pub(super) fn into_model(self) -> Option<(String, model::Claim)> {
         let Self {
             metadata,
             spec,
             mut status,
         } = self;
-        let pod = metadata
+        let owning_pod = metadata
             .owner_references
             .iter()
             .find(|owner| owner.kind == "Pod");
+
         let claim = model::Claim {
             name: metadata.name,
             uid: metadata.uid,
             phase: status.phase,
-            deletion: metadata.deletion_timestamp,
-            deleted_with: pod.map(|pod| pod.name.clone()),
+            deletion_timestamp: metadata.deletion_timestamp,
+            owner_pod: owning_pod.map(|pod| pod.name.clone()),
             capacity: status.capacity.remove("storage"),
             storage_class: spec.storage_class_name,
             access_modes: spec.access_modes,
-            volume: spec.volume_name.filter(|name| !name.is_empty()),
-            node: metadata.annotations.volume_node,
+            volume_name: spec.volume_name.filter(|name| !name.is_empty()),
+            selected_node: metadata.annotations.selected_node,
             is_local: None,
             provisioner: metadata.annotations.provisioner,
         };
@@ -272,8 +276,8 @@ impl Claim {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Node {
-    metadata: Metadata,
+pub(super) struct RawNode {
+    metadata: ObjectMetadata,
     #[serde(default)]
     spec: NodeSpec,
     #[serde(default)]
@@ -298,12 +302,12 @@ struct Taint {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct NodeStatus {
-    conditions: Vec<Condition>,
+    conditions: Vec<RawCondition>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Condition {
+pub(super) struct RawCondition {
     pub r#type: String,
     pub status: String,
     pub reason: String,
@@ -311,17 +315,17 @@ pub(super) struct Condition {
     pub last_transition_time: Option<Timestamp>,
 }
 
-impl Condition {
-    /// `reason: message`, or the one of them that exists.
-    pub(super) fn words(&self) -> String {
-        let said = [self.reason.as_str(), self.message.as_str()]
+impl RawCondition {
+    /// Formats the condition as `reason: message`, leaving out an empty part.
+    pub(super) fn description(&self) -> String {
+        let parts = [self.reason.as_str(), self.message.as_str()]
             .into_iter()
             .filter(|text| !text.is_empty());
-        said.collect::<Vec<_>>().join(": ")
+        parts.collect::<Vec<_>>().join(": ")
     }
 }
 
-impl Node {
+impl RawNode {
     pub(super) fn into_model(self) -> model::Node {
         let ready = self
             .status
@@ -330,12 +334,13 @@ impl Node {
             .find(|condition| condition.r#type == "Ready");
         let ready = match ready.map(|condition| (condition.status.as_str(), condition)) {
             Some(("True", _)) => model::NodeReady::Yes,
-            Some(("False", condition)) => model::NodeReady::No(condition.words()),
+            Some(("False", condition)) => model::NodeReady::No(condition.description()),
             Some((_, condition)) => model::NodeReady::Unresponsive {
                 since: condition.last_transition_time,
             },
             None => model::NodeReady::Unresponsive { since: None },
         };
+
         let taints = self
             .spec
             .taints
@@ -344,11 +349,12 @@ impl Node {
                 "" => format!("{}:{}", taint.key, taint.effect),
                 value => format!("{}={value}:{}", taint.key, taint.effect),
             });
-        let zone = self.metadata.labels.get(model::ZONE).cloned();
+        let zone = self.metadata.labels.get(model::ZONE_LABEL).cloned();
+
         model::Node {
             ready,
             zone,
-            cordoned: self.spec.unschedulable,
+            is_cordoned: self.spec.unschedulable,
             taints: taints.collect(),
             name: self.metadata.name,
         }
@@ -356,8 +362,8 @@ impl Node {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Service {
-    metadata: Metadata,
+pub(super) struct RawService {
+    metadata: ObjectMetadata,
     #[serde(default)]
     spec: ServiceSpec,
     #[serde(default)]
@@ -387,40 +393,41 @@ struct ServiceStatus {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct LoadBalancer {
-    ingress: Vec<Ingress>,
+    ingress: Vec<LoadBalancerIngress>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Ingress {
+struct LoadBalancerIngress {
     ip: Option<String>,
     hostname: Option<String>,
 }
 
-impl Service {
+impl RawService {
     pub(super) fn into_model(self) -> Option<(String, model::Service)> {
         let Self {
             metadata,
             spec,
             status,
         } = self;
-        let headless = spec.cluster_ip == "None";
-        let cluster = spec.cluster_ips.into_iter().filter(|_| !headless);
-        let balancer = status
+        let is_headless = spec.cluster_ip == "None";
+        let cluster_ips = spec.cluster_ips.into_iter().filter(|_| !is_headless);
+        let load_balancer_addresses = status
             .load_balancer
             .ingress
             .into_iter()
             .flat_map(|ingress| [ingress.ip, ingress.hostname]);
         let label = |name: &str| metadata.labels.get(name).map(String::as_str);
-        let gitops = GitOps::of(label, metadata.annotations.argo.as_deref());
+        let gitops = GitOps::from_metadata(label, metadata.annotations.argo_tracking_id.as_deref());
+
         let service = model::Service {
             name: metadata.name,
-            headless,
+            is_headless,
             selector: spec.selector,
-            publishes_not_ready: spec.publish_not_ready_addresses,
-            addresses: cluster
+            publishes_not_ready_addresses: spec.publish_not_ready_addresses,
+            addresses: cluster_ips
                 .chain(spec.external_ips)
-                .chain(balancer.flatten())
+                .chain(load_balancer_addresses.flatten())
                 .collect(),
             external_name: spec.external_name.filter(|name| !name.is_empty()),
             gitops,
@@ -430,8 +437,8 @@ impl Service {
 }
 
 #[derive(Deserialize)]
-pub(super) struct EndpointSlice {
-    metadata: Metadata,
+pub(super) struct RawEndpointSlice {
+    metadata: ObjectMetadata,
     // Null if there is none.
     endpoints: Option<Vec<Endpoint>>,
 }
@@ -443,7 +450,7 @@ struct Endpoint {
     addresses: Vec<String>,
     #[serde(default)]
     conditions: EndpointConditions,
-    target_ref: Option<Reference>,
+    target_ref: Option<ObjectReference>,
 }
 
 #[derive(Default, Deserialize)]
@@ -453,22 +460,23 @@ struct EndpointConditions {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Reference {
+struct ObjectReference {
     kind: String,
     name: String,
 }
 
-impl EndpointSlice {
-    /// `None`: it belongs to no Service.
+impl RawEndpointSlice {
+    /// Converts to the model type, with its namespace; `None` if the slice belongs to no Service.
     pub(super) fn into_model(mut self) -> Option<(String, model::EndpointSlice)> {
         let service = self.metadata.labels.remove("kubernetes.io/service-name")?;
-        let (mut endpoints, mut addresses) = (BTreeMap::new(), BTreeMap::new());
+        let mut endpoints = BTreeMap::new();
+        let mut manual_addresses = BTreeMap::new();
         for endpoint in self.endpoints.unwrap_or_default() {
             // By the API's definition, an absent `ready` means true.
             let ready = endpoint.conditions.ready.unwrap_or(true);
             match endpoint.target_ref.filter(|target| target.kind == "Pod") {
                 Some(target) => drop(endpoints.insert(target.name, ready)),
-                None => addresses.extend(
+                None => manual_addresses.extend(
                     endpoint
                         .addresses
                         .into_iter()
@@ -476,12 +484,13 @@ impl EndpointSlice {
                 ),
             }
         }
+
         Some((
             self.metadata.namespace,
             model::EndpointSlice {
                 service,
                 endpoints,
-                addresses,
+                manual_addresses,
             },
         ))
     }
@@ -489,10 +498,10 @@ impl EndpointSlice {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Event {
-    metadata: Metadata,
+pub(super) struct RawEvent {
+    metadata: ObjectMetadata,
     #[serde(default)]
-    involved_object: Reference,
+    involved_object: ObjectReference,
     #[serde(default)]
     reason: String,
     #[serde(default)]
@@ -500,17 +509,17 @@ pub(super) struct Event {
     count: Option<u32>,
     last_timestamp: Option<Timestamp>,
     event_time: Option<Timestamp>,
-    series: Option<Series>,
+    series: Option<EventSeries>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Series {
+struct EventSeries {
     count: Option<u32>,
     last_observed_time: Option<Timestamp>,
 }
 
-impl Event {
+impl RawEvent {
     pub(super) fn into_model(self) -> Option<(String, model::Event)> {
         let series = self.series.as_ref();
         let event = model::Event {
@@ -524,7 +533,7 @@ impl Event {
                 .and_then(|series| series.count)
                 .or(self.count)
                 .unwrap_or(1),
-            last: series
+            last_seen_at: series
                 .and_then(|series| series.last_observed_time)
                 .or(self.last_timestamp)
                 .or(self.event_time),
@@ -535,5 +544,5 @@ impl Event {
 
 mod operator;
 mod pod;
-pub(super) use operator::{Backup, Job, MariaDb};
-pub(super) use pod::Pod;
+pub(super) use operator::{RawBackupJob, RawMariaDb, RawOperatorBackup};
+pub(super) use pod::RawPod;

@@ -1,27 +1,30 @@
-//! Shell scripts for containers: how they are sent, and the functions that all scripts with SQL share.
+//! Shell scripts for containers: how they are sent, and the functions that all scripts with SQL
+//! share.
 
-/// Reads the script from stdin up to the line `--go`, and runs it. So neither the script nor SQL is in argv, audit logs or process lists,
-/// and stdin need not end, which the older exec protocol (v4) cannot signal. The rest of stdin is the input of the script.
-pub const LOADER: [&str; 3] = [
+/// The command that reads a script from stdin up to the line `--go`, and runs it. So neither the
+/// script nor SQL is in argv, audit logs or process lists, and stdin need not end, which the older
+/// exec protocol (v4) cannot signal. The rest of stdin is the input of the script.
+pub const SCRIPT_LOADER_ARGV: [&str; 3] = [
     "sh",
     "-c",
     "s=; while IFS= read -r l && [ \"$l\" != --go ]; do s=\"$s$l\n\"; done; eval \"$s\"",
 ];
 
-/// Functions that find the server of a container, its client and an account.
-pub const CLIENT: &str = include_str!("sql/client.sh");
+/// Shell functions that find the server of a container, its client and an account.
+pub const CLIENT_SHELL_FUNCTIONS: &str = include_str!("sql/client.sh");
 
-/// `name='value'` lines. A value may contain any character except NUL.
+/// Formats shell variables as `name='value'` lines. A value may contain any character except NUL.
 #[must_use]
-pub fn assignments(settings: &[(&str, &str)]) -> String {
+pub fn shell_assignments(settings: &[(&str, &str)]) -> String {
     settings
         .iter()
-        .map(|(name, value)| format!("{name}={}\n", quoted(value)))
+        .map(|(name, value)| format!("{name}={}\n", shell_quote(value)))
         .collect()
 }
 
-/// Adds `functions` without comments and indentation: the loader reads byte by byte.
-pub fn append(script: &mut String, functions: &str) {
+/// Appends `functions` to a script without comments and indentation, because the loader reads byte
+/// by byte.
+pub fn append_minified(script: &mut String, functions: &str) {
     for line in functions
         .lines()
         .map(str::trim_start)
@@ -32,8 +35,8 @@ pub fn append(script: &mut String, functions: &str) {
     }
 }
 
-/// A single word for the shell, with any content.
+/// Quotes any text as a single shell word.
 #[must_use]
-pub fn quoted(value: &str) -> String {
+pub fn shell_quote(value: &str) -> String {
     format!("'{}'", value.replace('\'', r"'\''"))
 }

@@ -1,4 +1,5 @@
-//! An exec that stays open: for each newline that it receives, it returns a sample. So one pod is checked repeatedly by one exec.
+//! An exec that stays open and returns a sample for each newline that it receives, so that one exec
+//! can check a pod repeatedly.
 
 use std::time::Duration;
 
@@ -6,11 +7,12 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
+use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
 use super::{Api, PodRef};
 
-/// Samples are much smaller. A command that writes more has failed.
-const MAX_SAMPLE: usize = 8 << 20;
+/// Maximum output for one sample. Real samples are much smaller, so a command that writes more has
+/// failed.
+const MAX_SAMPLE_BYTES: usize = 8 << 20;
 
 /// An open exec. Dropping it closes the connection, and so the stdin of the command.
 pub struct ExecSession {
@@ -19,21 +21,23 @@ pub struct ExecSession {
     sentinel: String,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
-    /// An earlier sample was not read to its end, so the next output would belong to it.
-    out_of_step: bool,
+    /// Whether an earlier sample was not read to its end, so that the next output would still
+    /// belong to it.
+    is_out_of_sync: bool,
 }
 
-/// How much of the output was searched for the last line.
+/// How far stdout has been searched for the sentinel line.
 #[derive(Default)]
-struct SearchedOutput {
+struct SentinelSearch {
     /// The beginning of the current line.
     line_start: usize,
-    /// There is no newline between the beginning and this.
-    upto: usize,
+    /// The offset up to which the current line is known to contain no newline.
+    searched_to: usize,
 }
 
 impl ExecSession {
-    /// Starts `argv` in the container, and writes `preamble` to its stdin. Each sample ends with the line `sentinel`.
+    /// Starts `argv` in the container, and writes `preamble` to its stdin. Each sample ends with
+    /// the line `sentinel`.
     ///
     /// # Errors
     /// The exec is refused, or does not respond within `limit`.
@@ -45,17 +49,18 @@ impl ExecSession {
         sentinel: &str,
         limit: Duration,
     ) -> Result<Self, Why> {
-        api.fresh_credential().await;
+        api.refresh_credential().await;
         let opening = async {
             let mut channel = ExecChannel::open(api, pod, argv)
                 .await
-                .map_err(|refused| refused.why)?;
+                .map_err(|error| error.why)?;
             channel
                 .send(preamble)
                 .await
                 .map_err(|problem| Why::Failed(format!("the connection broke: {problem}")))?;
             Ok::<_, Why>(channel)
         };
+
         let channel = timeout(limit, opening)
             .await
             .map_err(|_| Why::TimedOut(limit))??;
@@ -64,89 +69,94 @@ impl ExecSession {
             sentinel: sentinel.to_owned(),
             stdout: Vec::new(),
             stderr: Vec::new(),
-            out_of_step: false,
+            is_out_of_sync: false,
         })
     }
 
     /// Requests one sample: the output of the command up to its last line.
     ///
     /// # Errors
-    /// There is no sample within `limit`, or the command or the connection has ended. After any error, this exec cannot be used any more.
-    pub async fn sample(&mut self, limit: Duration) -> Result<Vec<u8>, Why> {
-        if self.out_of_step {
+    /// There is no sample within `limit`, or the command or the connection has ended. After any
+    /// error, this exec cannot be used any more.
+    pub async fn request_sample(&mut self, limit: Duration) -> Result<Vec<u8>, Why> {
+        if self.is_out_of_sync {
             return Err(Why::Failed("the session has ended".to_owned()));
         }
-        // Also if this future is dropped before it has finished.
-        self.out_of_step = true;
-        let sample = timeout(limit, self.exchange())
+
+        // Set first, so that it stays set if this future is dropped before it has finished.
+        self.is_out_of_sync = true;
+        let sample = timeout(limit, self.read_next_sample())
             .await
             .map_err(|_| Why::TimedOut(limit))??;
-        self.out_of_step = false;
+        self.is_out_of_sync = false;
         Ok(sample)
     }
 
-    /// The stderr of the command since the last call.
+    /// Takes what the command has written to stderr since the last call.
     pub fn take_stderr(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.stderr)
     }
 
-    async fn exchange(&mut self) -> Result<Vec<u8>, Why> {
-        self.channel
-            .send(b"\n")
-            .await
-            .map_err(|problem| self.ended(&format!("the connection broke: {problem}")))?;
-        let mut seen = SearchedOutput::default();
+    async fn read_next_sample(&mut self) -> Result<Vec<u8>, Why> {
+        self.channel.send(b"\n").await.map_err(|problem| {
+            self.failure_with_stderr(&format!("the connection broke: {problem}"))
+        })?;
+
+        let mut search = SentinelSearch::default();
         loop {
-            if let Some(sample) = self.take_sample(&mut seen) {
+            if let Some(sample) = self.take_sample(&mut search) {
                 return Ok(sample);
             }
-            match self.channel.next().await {
-                Ok(Arrival::Stdout(bytes)) => self.stdout.extend_from_slice(&bytes),
-                Ok(Arrival::Stderr(bytes)) => self.stderr.extend_from_slice(&bytes),
-                Ok(Arrival::Ended(ChannelEnd::Exited(code))) => {
-                    return Err(self.ended(&format!("the command ended with exit code {code}")));
+            match self.channel.next_message().await {
+                Ok(ExecMessage::Stdout(bytes)) => self.stdout.extend_from_slice(&bytes),
+                Ok(ExecMessage::Stderr(bytes)) => self.stderr.extend_from_slice(&bytes),
+                Ok(ExecMessage::Ended(ExecFinalStatus::Exited(code))) => {
+                    return Err(self
+                        .failure_with_stderr(&format!("the command ended with exit code {code}")));
                 }
-                Ok(Arrival::Ended(ChannelEnd::Error { words, .. })) => {
-                    return Err(why_from_words(words));
+                Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
+                    return Err(why_from_exec_message(message));
                 }
-                Err(how) => return Err(self.ended(&how)),
+                Err(reason) => return Err(self.failure_with_stderr(&reason)),
             }
-            if self.stdout.len() + self.stderr.len() > MAX_SAMPLE {
+            if self.stdout.len() + self.stderr.len() > MAX_SAMPLE_BYTES {
                 return Err(Why::Failed(format!(
-                    "it wrote more than {MAX_SAMPLE} bytes and was stopped"
+                    "it wrote more than {MAX_SAMPLE_BYTES} bytes and was stopped"
                 )));
             }
         }
     }
 
-    /// Everything before the last line of the next sample, if that line is complete. `seen`: where the search continues.
-    fn take_sample(&mut self, seen: &mut SearchedOutput) -> Option<Vec<u8>> {
-        while let Some(length) = self.stdout[seen.upto..]
+    /// Takes the next sample from the buffer if its sentinel line has arrived. `search` records
+    /// where to continue otherwise.
+    fn take_sample(&mut self, search: &mut SentinelSearch) -> Option<Vec<u8>> {
+        while let Some(length) = self.stdout[search.searched_to..]
             .iter()
             .position(|byte| *byte == b'\n')
         {
-            let line_end = seen.upto + length;
-            let is_sentinel = &self.stdout[seen.line_start..line_end] == self.sentinel.as_bytes();
+            let line_end = search.searched_to + length;
+            let is_sentinel = &self.stdout[search.line_start..line_end] == self.sentinel.as_bytes();
             if is_sentinel {
                 let rest = self.stdout.split_off(line_end + 1);
                 let mut sample = std::mem::replace(&mut self.stdout, rest);
-                sample.truncate(seen.line_start);
+                sample.truncate(search.line_start);
                 return Some(sample);
             }
-            *seen = SearchedOutput {
+            *search = SentinelSearch {
                 line_start: line_end + 1,
-                upto: line_end + 1,
+                searched_to: line_end + 1,
             };
         }
-        seen.upto = self.stdout.len();
+
+        search.searched_to = self.stdout.len();
         None
     }
 
-    fn ended(&self, how: &str) -> Why {
-        let said = String::from_utf8_lossy(&self.stderr);
-        match said.lines().rev().find(|line| !line.trim().is_empty()) {
-            Some(line) => Why::Failed(format!("{how}: {line}")),
-            None => Why::Failed(how.to_owned()),
+    fn failure_with_stderr(&self, reason: &str) -> Why {
+        let stderr = String::from_utf8_lossy(&self.stderr);
+        match stderr.lines().rev().find(|line| !line.trim().is_empty()) {
+            Some(line) => Why::Failed(format!("{reason}: {line}")),
+            None => Why::Failed(reason.to_owned()),
         }
     }
 }

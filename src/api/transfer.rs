@@ -1,7 +1,8 @@
 //! Transfers a file by exec, from a container or into it.
 //!
-//! An exec can lose the end of its output and still report exit code 0 (kubernetes#124571). So the script waits until this side confirms
-//! that everything has arrived, by the number of bytes that the script reports.
+//! An exec can lose the end of its output and still report exit code 0 (kubernetes#124571). So the
+//! script waits until this side confirms that everything has arrived, by the number of bytes that
+//! the script reports.
 
 use std::fmt::Write as _;
 use std::io::{self, Read};
@@ -12,133 +13,145 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::duplex::Duplex;
-use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
-use super::script::LOADER;
+use super::channel::duplex::DuplexChannel;
+use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
+use super::script::SCRIPT_LOADER_ARGV;
 use super::{Api, PodRef};
 
 pub mod chunks;
 
 /// The beginning of every line that a script prints for this program.
-const SAYS: &str = "kubectl-mariadb: ";
-/// The scripts print a dot every 15 s.
-const SILENCE: Duration = Duration::from_secs(60);
-/// The size of one read.
-const PIECE: usize = 256 << 10;
-/// The rest of stderr is discarded.
-const MAX_SAID: usize = 1 << 20;
+const REPORT_PREFIX: &str = "kubectl-mariadb: ";
+/// How long a transfer may go without any output. The scripts print a dot every 15 s to show that
+/// they are alive.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const READ_BUFFER_BYTES: usize = 256 << 10;
+/// How much of a script's stderr is kept; the rest is discarded.
+const MAX_STDERR_BYTES: usize = 1 << 20;
 /// How many of the last lines of stderr an error message contains.
-const LINES: usize = 3;
+const STDERR_LINES_IN_ERROR: usize = 3;
 
-/// A complete file.
+/// The size and checksum of a file that was received completely.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Received {
+pub struct ReceivedFile {
     pub size: u64,
     pub sha256: String,
     /// What the script printed on stderr.
-    pub said: String,
+    pub stderr: String,
 }
 
 /// Why a transfer has failed.
 #[derive(Debug)]
-pub enum Cut {
-    /// The local file.
+pub enum TransferError {
+    /// Reading or writing the local file failed.
     Local(io::Error),
     Remote(Why),
 }
 
-impl Cut {
-    /// `local`: describes the error of the local file.
-    pub fn why(self, local: impl FnOnce(io::Error) -> Why) -> Why {
+impl TransferError {
+    /// Converts the error to a `Why`. `describe_local` converts an error of the local file.
+    pub fn into_why(self, describe_local: impl FnOnce(io::Error) -> Why) -> Why {
         match self {
-            Self::Local(problem) => local(problem),
+            Self::Local(problem) => describe_local(problem),
             Self::Remote(why) => why,
         }
     }
 }
 
-impl From<Why> for Cut {
+impl From<Why> for TransferError {
     fn from(why: Why) -> Self {
         Self::Remote(why)
     }
 }
 
-/// Runs a script whose stdout is the file, and passes it to `take` in pieces.
-///
-/// # Errors
-/// [`Cut`]. Then only a part of the file was passed on.
-pub async fn receive(
+/// Runs a script whose stdout is a file, and passes the file to `on_data` in pieces. After an
+/// error, only a part has been passed on.
+pub async fn receive_file(
     api: &Api,
     pod: &PodRef,
     script: &str,
-    mut take: impl AsyncFnMut(&[u8]) -> io::Result<()>,
-) -> Result<Received, Cut> {
-    let mut exec = open(api, pod, script).await?;
-    let (mut digest, mut size, mut said) = (Sha256::new(), 0_u64, ScriptStderr::default());
+    mut on_data: impl AsyncFnMut(&[u8]) -> io::Result<()>,
+) -> Result<ReceivedFile, TransferError> {
+    let mut exec = start_script(api, pod, script).await?;
+    let mut digest = Sha256::new();
+    let mut size = 0_u64;
+    let mut stderr = ScriptStderr::default();
+
     loop {
-        match arrival(exec.next()).await? {
-            Arrival::Stdout(bytes) => {
+        match with_idle_timeout(exec.next_message()).await? {
+            ExecMessage::Stdout(bytes) => {
                 digest.update(&bytes);
                 size += bytes.len() as u64;
-                take(&bytes).await.map_err(Cut::Local)?;
+                on_data(&bytes).await.map_err(TransferError::Local)?;
             }
-            Arrival::Stderr(bytes) => said.push(&bytes),
-            Arrival::Ended(_) if said.value("sent").is_some() => {
+            ExecMessage::Stderr(bytes) => stderr.push(&bytes),
+            ExecMessage::Ended(_) if stderr.reported_value("sent").is_some() => {
                 let why = "the end of the file was lost on the way from the container: run the command again";
                 return Err(Why::Failed(why.to_owned()).into());
             }
-            Arrival::Ended(end) => return Err(said.why(end).into()),
+            ExecMessage::Ended(end) => return Err(stderr.failure_reason(end).into()),
         }
-        if said.value("sent").and_then(|sent| sent.parse().ok()) == Some(size) {
-            exec.send(b"received\n");
-            exec.end_stdin();
-            while let Ok(Some(Arrival::Stdout(_) | Arrival::Stderr(_))) = sent(&mut exec).await {}
-            return Ok(Received {
+
+        if stderr
+            .reported_value("sent")
+            .and_then(|sent| sent.parse().ok())
+            == Some(size)
+        {
+            exec.queue_stdin(b"received\n");
+            exec.close_stdin();
+            while let Ok(Some(ExecMessage::Stdout(_) | ExecMessage::Stderr(_))) =
+                flush_or_receive(&mut exec).await
+            {}
+            return Ok(ReceivedFile {
                 size,
-                sha256: hex(&digest.finalize()),
-                said: said.0,
+                sha256: to_hex(&digest.finalize()),
+                stderr: stderr.0,
             });
         }
     }
 }
 
-/// Runs a script that reads `file` from stdin, and prints a last line `done` on stdout when it has processed everything.
-///
-/// # Errors
-/// [`Cut`]. How much was processed is unknown then.
-pub async fn send(
+/// Runs a script that reads `file` from stdin, and prints `done_line` on stdout when it has
+/// processed everything. After an error, it is unknown how much was processed.
+pub async fn send_file(
     api: &Api,
     pod: &PodRef,
     script: &str,
     file: &mut dyn Read,
-    done: &str,
-) -> Result<(), Cut> {
-    let mut exec = open(api, pod, &format!("{REPORT_FAILURE}\n{script}")).await?;
-    let (mut piece, mut said, mut printed) =
-        (vec![0; PIECE], ScriptStderr::default(), String::new());
+    done_line: &str,
+) -> Result<(), TransferError> {
+    let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}")).await?;
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
+    let mut stderr = ScriptStderr::default();
+    let mut stdout = String::new();
     let mut is_sent = false;
+
     loop {
-        let arrived = if is_sent {
-            Some(arrival(exec.next()).await?)
+        let received = if is_sent {
+            Some(with_idle_timeout(exec.next_message()).await?)
         } else {
-            sent(&mut exec).await?
+            flush_or_receive(&mut exec).await?
         };
-        match arrived {
-            None => match file.read(&mut piece).map_err(Cut::Local)? {
+        match received {
+            None => match file.read(&mut buffer).map_err(TransferError::Local)? {
                 0 => {
-                    exec.end_stdin();
+                    exec.close_stdin();
                     is_sent = true;
                 }
-                length => exec.send(&piece[..length]),
+                length => exec.queue_stdin(&buffer[..length]),
             },
-            Some(Arrival::Stdout(bytes)) => printed.push_str(&String::from_utf8_lossy(&bytes)),
-            Some(Arrival::Stderr(bytes)) => said.push(&bytes),
-            Some(Arrival::Ended(end)) => return Err(said.why(end).into()),
+            Some(ExecMessage::Stdout(bytes)) => stdout.push_str(&String::from_utf8_lossy(&bytes)),
+            Some(ExecMessage::Stderr(bytes)) => stderr.push(&bytes),
+            Some(ExecMessage::Ended(end)) => return Err(stderr.failure_reason(end).into()),
         }
-        if let Some(code) = said.value("exit").and_then(|code| code.parse().ok()) {
-            return Err(said.why(ChannelEnd::Exited(code)).into());
+
+        if let Some(code) = stderr
+            .reported_value("exit")
+            .and_then(|code| code.parse().ok())
+        {
+            return Err(stderr.failure_reason(ExecFinalStatus::Exited(code)).into());
         }
-        if printed.lines().any(|line| line == done) && printed.ends_with('\n') {
+        if stdout.lines().any(|line| line == done_line) && stdout.ends_with('\n') {
             return Ok(());
         }
     }
@@ -146,34 +159,38 @@ pub async fn send(
 
 /// Makes a script print its exit code if it fails. The exec itself does not report the end of a
 /// script that has left input unread.
-pub(super) const REPORT_FAILURE: &str =
+pub(super) const REPORT_FAILURE_TRAP: &str =
     r#"trap 'code=$?; [ $code = 0 ] || echo "kubectl-mariadb: exit $code" >&2' EXIT"#;
 
-pub(super) async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
-    api.fresh_credential().await;
-    let mut exec = Duplex::new(
-        ExecChannel::open(api, pod, &LOADER)
+pub(super) async fn start_script(
+    api: &Api,
+    pod: &PodRef,
+    script: &str,
+) -> Result<DuplexChannel, Why> {
+    api.refresh_credential().await;
+    let mut exec = DuplexChannel::new(
+        ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV)
             .await
-            .map_err(|refused| refused.why)?,
+            .map_err(|error| error.why)?,
     );
-    exec.send(script.as_bytes());
+    exec.queue_stdin(script.as_bytes());
     Ok(exec)
 }
 
-pub(super) async fn arrival(
-    next: impl Future<Output = Result<Arrival, String>>,
-) -> Result<Arrival, Why> {
-    timeout(SILENCE, next)
+pub(super) async fn with_idle_timeout(
+    next: impl Future<Output = Result<ExecMessage, String>>,
+) -> Result<ExecMessage, Why> {
+    timeout(IDLE_TIMEOUT, next)
         .await
-        .map_err(|_| Why::TimedOut(SILENCE))?
+        .map_err(|_| Why::TimedOut(IDLE_TIMEOUT))?
         .map_err(Why::Failed)
 }
 
-/// `None`: everything so far was sent.
-pub(super) async fn sent(exec: &mut Duplex) -> Result<Option<Arrival>, Why> {
-    timeout(SILENCE, exec.sent())
+/// Waits until all queued input has been sent (`None`) or output arrives, within the idle timeout.
+pub(super) async fn flush_or_receive(exec: &mut DuplexChannel) -> Result<Option<ExecMessage>, Why> {
+    timeout(IDLE_TIMEOUT, exec.flush_or_receive())
         .await
-        .map_err(|_| Why::TimedOut(SILENCE))?
+        .map_err(|_| Why::TimedOut(IDLE_TIMEOUT))?
         .map_err(Why::Failed)
 }
 
@@ -183,66 +200,67 @@ struct ScriptStderr(String);
 
 impl ScriptStderr {
     fn push(&mut self, bytes: &[u8]) {
-        if self.0.len() < MAX_SAID {
+        if self.0.len() < MAX_STDERR_BYTES {
             self.0.push_str(&String::from_utf8_lossy(bytes));
         }
     }
 
-    /// The value of a whole line `kubectl-mariadb: NAME VALUE`.
-    fn value(&self, name: &str) -> Option<&str> {
-        value(self.0.get(..=self.0.rfind('\n')?)?, name)
+    /// The value in a complete line `kubectl-mariadb: NAME VALUE`.
+    fn reported_value(&self, name: &str) -> Option<&str> {
+        find_reported_value(self.0.get(..=self.0.rfind('\n')?)?, name)
     }
 
-    fn why(&self, end: ChannelEnd) -> Why {
+    fn failure_reason(&self, end: ExecFinalStatus) -> Why {
         let code = match end {
-            ChannelEnd::Exited(code) => code,
-            ChannelEnd::Error { words, .. } => return why_from_words(words),
+            ExecFinalStatus::Exited(code) => code,
+            ExecFinalStatus::Error { message, .. } => return why_from_exec_message(message),
         };
+
         let lines: Vec<&str> = self
             .0
             .lines()
             .map(str::trim)
-            .filter(|line| !matches!(*line, "" | ".") && value(line, "exit").is_none())
+            .filter(|line| {
+                !matches!(*line, "" | ".") && find_reported_value(line, "exit").is_none()
+            })
             .collect();
-        let last = lines[lines.len().saturating_sub(LINES)..].join("; ");
-        Why::Failed(if last.is_empty() {
+        let last_lines = lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..].join("; ");
+        Why::Failed(if last_lines.is_empty() {
             format!("the script ended with exit code {code}")
         } else {
-            last
+            last_lines
         })
     }
 }
 
-/// The value in a line `kubectl-mariadb: NAME VALUE` of a script.
+/// Finds the value in a line `kubectl-mariadb: NAME VALUE` of a script's stderr.
 #[must_use]
-pub fn value<'a>(said: &'a str, name: &str) -> Option<&'a str> {
-    said.lines().find_map(|line| {
-        line.strip_prefix(SAYS)?
+pub fn find_reported_value<'a>(stderr: &'a str, name: &str) -> Option<&'a str> {
+    stderr.lines().find_map(|line| {
+        line.strip_prefix(REPORT_PREFIX)?
             .strip_prefix(name)?
             .strip_prefix(' ')
     })
 }
 
-/// The checksum of a whole file, and its size.
-///
-/// # Errors
-/// It cannot be read.
-pub fn checksum(file: &mut dyn Read) -> io::Result<(u64, String)> {
-    let (mut digest, mut size, mut piece) = (Sha256::new(), 0, vec![0; PIECE]);
+/// Reads a file to its end, and returns its size and SHA-256 checksum.
+pub fn size_and_sha256(file: &mut dyn Read) -> io::Result<(u64, String)> {
+    let mut digest = Sha256::new();
+    let mut size = 0;
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
     loop {
-        match file.read(&mut piece)? {
-            0 => return Ok((size, hex(&digest.finalize()))),
+        match file.read(&mut buffer)? {
+            0 => return Ok((size, to_hex(&digest.finalize()))),
             length => {
-                digest.update(&piece[..length]);
+                digest.update(&buffer[..length]);
                 size += length as u64;
             }
         }
     }
 }
 
-/// Bytes as hexadecimal digits.
 #[must_use]
-pub fn hex(bytes: &[u8]) -> String {
+pub fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");
         text
@@ -250,25 +268,4 @@ pub fn hex(bytes: &[u8]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_counts_when_its_line_is_whole() {
-        let mut said = ScriptStderr::default();
-        said.push(b".\nkubectl-mariadb: sent 12");
-        assert_eq!(said.value("sent"), None);
-        said.push(b"34\n");
-        assert_eq!(said.value("sent"), Some("1234"));
-        assert_eq!(
-            said.why(ChannelEnd::Exited(3)),
-            Why::Failed("kubectl-mariadb: sent 1234".to_owned())
-        );
-    }
-
-    #[test]
-    fn the_checksum_is_that_of_sha256sum() {
-        let empty = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-        assert_eq!(checksum(&mut &b""[..]).unwrap(), (0, empty.to_owned()));
-    }
-}
+mod tests;

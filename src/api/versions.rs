@@ -1,26 +1,28 @@
-//! Versions of Kubernetes and mariadb-operator. All of them are optional: without permission they are unknown.
+//! Versions of Kubernetes and mariadb-operator. All of them are optional: without permission they
+//! are unknown.
 
 use serde::Deserialize;
 
 use crate::model::fact::Fact;
 use crate::model::operator_version::OperatorDeployment;
 
-use super::objects::{Scope, extra_list, listing};
-use super::raw::Metadata;
+use super::objects::{NamespaceScope, list_labelled_as_fact, list_request};
+use super::raw::ObjectMetadata;
 use super::{Api, ApiRequest};
 
-/// The label of the operator's own Deployment. Its webhook and certificate controller have other names.
-const OPERATOR: &str = "app.kubernetes.io/name=mariadb-operator";
+/// The label selector of the operator's own Deployment. Its webhook and certificate controller have
+/// other names.
+const OPERATOR_SELECTOR: &str = "app.kubernetes.io/name=mariadb-operator";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ServerVersion {
+struct ApiServerVersion {
     git_version: String,
 }
 
-/// The version of the API server, `v1.34.4`.
-pub async fn kubernetes(api: &Api) -> Fact<String> {
-    let ask = ApiRequest {
+/// Reads the version of the API server, such as `v1.34.4`.
+pub async fn get_kubernetes_version(api: &Api) -> Fact<String> {
+    let api_request = ApiRequest {
         verb: "get",
         group: "",
         resource: "version",
@@ -30,13 +32,20 @@ pub async fn kubernetes(api: &Api) -> Fact<String> {
     let request = http::Request::get("/version")
         .body(Vec::new())
         .map_err(kube::core::request::Error::BuildRequest);
-    let said = api.ask::<ServerVersion>(&ask, request).await;
-    Fact::from(said.map(|version| version.git_version).map_err(Into::into))
+
+    let response = api
+        .send_for_json::<ApiServerVersion>(&api_request, request)
+        .await;
+    Fact::from(
+        response
+            .map(|version| version.git_version)
+            .map_err(Into::into),
+    )
 }
 
 #[derive(Deserialize)]
 struct RawDeployment {
-    metadata: Metadata,
+    metadata: ObjectMetadata,
     spec: DeploymentSpec,
 }
 
@@ -47,11 +56,11 @@ struct DeploymentSpec {
 
 #[derive(Deserialize)]
 struct DeploymentTemplate {
-    spec: PodSpec,
+    spec: OperatorPodSpec,
 }
 
 #[derive(Deserialize)]
-struct PodSpec {
+struct OperatorPodSpec {
     containers: Vec<OperatorContainer>,
 }
 
@@ -61,24 +70,35 @@ struct OperatorContainer {
     image: String,
 }
 
-/// Every mariadb-operator in this Kubernetes cluster, but not the Enterprise Operator, which has another label.
-pub async fn operators(api: &Api) -> Fact<Vec<OperatorDeployment>> {
-    let ask = listing("/apis/apps/v1", "deployments", Scope::AllNamespaces);
-    extra_list(api, &ask, OPERATOR, |deployment: RawDeployment| {
-        let image = deployment
-            .spec
-            .template
-            .spec
-            .containers
-            .into_iter()
-            .next()
-            .map(|container| container.image);
-        let (namespace, name) = deployment.metadata.place();
-        OperatorDeployment {
-            namespace,
-            name,
-            image: image.unwrap_or_default(),
-        }
-    })
+/// Lists every mariadb-operator in this Kubernetes cluster, but not the Enterprise Operator, which
+/// has another label.
+pub async fn list_operator_deployments(api: &Api) -> Fact<Vec<OperatorDeployment>> {
+    let api_request = list_request(
+        "/apis/apps/v1",
+        "deployments",
+        NamespaceScope::AllNamespaces,
+    );
+    list_labelled_as_fact(
+        api,
+        &api_request,
+        OPERATOR_SELECTOR,
+        |deployment: RawDeployment| {
+            let image = deployment
+                .spec
+                .template
+                .spec
+                .containers
+                .into_iter()
+                .next()
+                .map(|container| container.image);
+
+            let (namespace, name) = deployment.metadata.into_namespace_and_name();
+            OperatorDeployment {
+                namespace,
+                name,
+                image: image.unwrap_or_default(),
+            }
+        },
+    )
     .await
 }

@@ -1,4 +1,5 @@
-//! PVCs with their sizes and labels, their PersistentVolumes and StorageClasses, and the pods that mount them.
+//! PVCs with their sizes and labels, their PersistentVolumes and StorageClasses, and the pods that
+//! mount them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +8,13 @@ use jiff::Timestamp;
 use kube::core::params::ListParams;
 use serde::Deserialize;
 
-use crate::failure::Kind;
+use crate::failure::FailureKind;
 use crate::model::fact::Fact;
-use crate::model::volumes::{Mounts, StorageClass, Volume};
+use crate::model::volumes::{PodsByPvc, PvcDetails, StorageClass};
 
-use super::objects::{ByNamespace, Scope, by_namespace, list, listing};
-use super::raw::{self, Named};
-use super::trouble::Trouble;
+use super::error::ApiError;
+use super::objects::{ByNamespace, NamespaceScope, group_by_namespace, list_objects, list_request};
+use super::raw::{self, NamedObject};
 use super::{Api, ApiRequest};
 
 #[derive(Default, Deserialize)]
@@ -38,22 +39,22 @@ struct VolumeOwner {
 struct RawClaim {
     metadata: VolumeMetadata,
     #[serde(default)]
-    spec: ClaimSpec,
+    spec: RawClaimSpec,
     #[serde(default)]
     status: RawClaimStatus,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct ClaimSpec {
-    resources: Resources,
+struct RawClaimSpec {
+    resources: ClaimResources,
     storage_class_name: Option<String>,
     volume_name: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Resources {
+struct ClaimResources {
     requests: BTreeMap<String, String>,
 }
 
@@ -73,91 +74,103 @@ struct ClaimCondition {
 }
 
 impl RawClaim {
-    /// Its namespace, and the PVC.
-    fn placed(mut self) -> (String, Volume) {
+    fn into_namespaced_model(mut self) -> (String, PvcDetails) {
         (
             std::mem::take(&mut self.metadata.namespace),
             self.into_model(),
         )
     }
 
-    fn into_model(self) -> Volume {
+    fn into_model(self) -> PvcDetails {
         let Self {
             metadata,
             mut spec,
             mut status,
         } = self;
-        let pod = metadata
+        let owning_pod = metadata
             .owner_references
             .into_iter()
             .find(|owner| owner.kind == "Pod");
-        let holds = status
+        let true_conditions = status
             .conditions
             .into_iter()
             .filter(|condition| condition.status == "True");
-        Volume {
+
+        PvcDetails {
             name: metadata.name,
             uid: metadata.uid,
             labels: metadata.labels,
-            deletion: metadata.deletion_timestamp,
-            deleted_with: pod.map(|pod| pod.name),
+            deletion_timestamp: metadata.deletion_timestamp,
+            owner_pod: owning_pod.map(|pod| pod.name),
             phase: status.phase,
-            requested: spec.resources.requests.remove("storage"),
+            requested_size: spec.resources.requests.remove("storage"),
             capacity: status.capacity.remove("storage"),
-            class: spec.storage_class_name.filter(|name| !name.is_empty()),
-            volume: spec.volume_name.filter(|name| !name.is_empty()),
-            conditions: holds.map(|condition| condition.r#type).collect(),
-            resize: status.allocated_resource_statuses.remove("storage"),
+            storage_class: spec.storage_class_name.filter(|name| !name.is_empty()),
+            volume_name: spec.volume_name.filter(|name| !name.is_empty()),
+            conditions: true_conditions.map(|condition| condition.r#type).collect(),
+            resize_status: status.allocated_resource_statuses.remove("storage"),
         }
     }
 }
 
-/// The PVCs of each namespace, by name.
-pub async fn volumes(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Volume>> {
-    let found = list::<RawClaim>(
+/// Lists the PVCs of each namespace, sorted by name.
+pub async fn list_volumes_by_namespace(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+) -> Fact<ByNamespace<PvcDetails>> {
+    let found = list_objects::<RawClaim>(
         api,
-        &listing("/api/v1", "persistentvolumeclaims", scope),
+        &list_request("/api/v1", "persistentvolumeclaims", scope),
         ListParams::default(),
     )
     .await;
-    let read = |claims: Vec<RawClaim>| {
-        let mut claims = by_namespace(claims.into_iter().map(RawClaim::placed));
+
+    let group_and_sort = |claims: Vec<RawClaim>| {
+        let mut claims =
+            group_by_namespace(claims.into_iter().map(RawClaim::into_namespaced_model));
         claims
             .values_mut()
             .for_each(|claims| claims.sort_by(|a, b| a.name.cmp(&b.name)));
         claims
     };
-    Fact::from(found.map(read).map_err(Into::into))
+    Fact::from(found.map(group_and_sort).map_err(Into::into))
 }
 
-/// The PVCs of one namespace, by name.
-pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<Volume>> {
-    volumes(api, Scope::Namespace(namespace))
+/// Lists the PVCs of one namespace, sorted by name.
+pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<PvcDetails>> {
+    list_volumes_by_namespace(api, NamespaceScope::Namespace(namespace))
         .await
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
 /// The names of all pods that mount each PVC, by namespace. A pod that has ended mounts nothing.
-pub async fn mounts(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, Mounts>> {
-    let found = list::<raw::Pod>(
+pub async fn list_mounts_by_namespace(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+) -> Fact<BTreeMap<String, PodsByPvc>> {
+    let found = list_objects::<raw::RawPod>(
         api,
-        &listing("/api/v1", "pods", scope),
+        &list_request("/api/v1", "pods", scope),
         ListParams::default(),
     )
     .await;
-    let by_claim = |pods: Vec<raw::Pod>| {
-        let mut mounts = BTreeMap::<String, Mounts>::new();
+
+    let by_claim = |pods: Vec<raw::RawPod>| {
+        let mut mounts = BTreeMap::<String, PodsByPvc>::new();
         for (namespace, pod) in pods
             .into_iter()
-            .filter_map(raw::Pod::into_model)
+            .filter_map(raw::RawPod::into_model)
             .map(|(namespace, owned)| (namespace, owned.pod))
         {
             if matches!(pod.phase.as_str(), "Succeeded" | "Failed") {
                 continue;
             }
-            let here = mounts.entry(namespace).or_default();
-            for claim in pod.claims {
-                here.entry(claim).or_default().insert(pod.name.clone());
+            let namespace_mounts = mounts.entry(namespace).or_default();
+            for claim in pod.claim_names {
+                namespace_mounts
+                    .entry(claim)
+                    .or_default()
+                    .insert(pod.name.clone());
             }
         }
         mounts
@@ -165,24 +178,30 @@ pub async fn mounts(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, Mounts
     Fact::from(found.map(by_claim).map_err(Into::into))
 }
 
-/// Those of one namespace.
-pub async fn list_mounts(api: &Api, namespace: &str) -> Fact<Mounts> {
-    mounts(api, Scope::Namespace(namespace))
+/// The names of the pods that mount each PVC of one namespace.
+pub async fn list_mounts(api: &Api, namespace: &str) -> Fact<PodsByPvc> {
+    list_mounts_by_namespace(api, NamespaceScope::Namespace(namespace))
         .await
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
 /// The names of all StatefulSets, whether they run MariaDB or not, by namespace.
-pub async fn set_names(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, BTreeSet<String>>> {
-    let found = list::<Named>(
+pub async fn list_stateful_set_names(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+) -> Fact<BTreeMap<String, BTreeSet<String>>> {
+    let found = list_objects::<NamedObject>(
         api,
-        &listing("/apis/apps/v1", "statefulsets", scope),
+        &list_request("/apis/apps/v1", "statefulsets", scope),
         ListParams::default(),
     )
     .await;
-    let by_namespace = |sets: Vec<Named>| {
+    let by_namespace = |sets: Vec<NamedObject>| {
         let mut names = BTreeMap::<String, BTreeSet<String>>::new();
-        for (namespace, name) in sets.into_iter().map(|set| set.metadata.place()) {
+        for (namespace, name) in sets
+            .into_iter()
+            .map(|set| set.metadata.into_namespace_and_name())
+        {
             names.entry(namespace).or_default().insert(name);
         }
         names
@@ -191,27 +210,28 @@ pub async fn set_names(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, BTr
 }
 
 #[derive(Deserialize)]
-struct RawClass {
+struct RawStorageClass {
     metadata: VolumeMetadata,
     #[serde(rename = "allowVolumeExpansion", default)]
-    expands: Option<bool>,
+    allows_expansion: Option<bool>,
 }
 
-/// The StorageClass of this name. `None`: there is none.
+/// Reads a StorageClass; `None` if it does not exist.
 pub async fn get_storage_class(api: &Api, name: &str) -> Fact<Option<StorageClass>> {
-    let ask = ApiRequest {
+    let api_request = ApiRequest {
         verb: "get",
         group: "/apis/storage.k8s.io/v1",
         resource: "storageclasses",
         namespace: None,
         name: Some(name),
     };
-    let found = if_there(api.get::<RawClass>(&ask).await);
-    let read = |class: RawClass| StorageClass {
+    let found = none_if_not_found(api.get_object::<RawStorageClass>(&api_request).await);
+
+    let into_model = |class: RawStorageClass| StorageClass {
         name: class.metadata.name,
-        expands: class.expands == Some(true),
+        allows_expansion: class.allows_expansion == Some(true),
     };
-    Fact::from(found.map(|class| class.map(read)).map_err(Into::into))
+    Fact::from(found.map(|class| class.map(into_model)).map_err(Into::into))
 }
 
 #[derive(Deserialize)]
@@ -227,20 +247,21 @@ struct VolumeSpec {
     persistent_volume_reclaim_policy: String,
 }
 
-/// The reclaim policy of each of these `PersistentVolume`s, by name. Those that do not exist are left out.
+/// The reclaim policy of each of these `PersistentVolume`s, by name. Those that do not exist are
+/// left out.
 pub async fn get_reclaim_policies(
     api: &Api,
     names: BTreeSet<&str>,
 ) -> Fact<BTreeMap<String, String>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = ApiRequest {
+        let api_request = ApiRequest {
             verb: "get",
             group: "/api/v1",
             resource: "persistentvolumes",
             namespace: None,
             name: Some(name),
         };
-        let found = if_there(api.get::<RawVolume>(&ask).await)?;
+        let found = none_if_not_found(api.get_object::<RawVolume>(&api_request).await)?;
         Ok(found.map(|volume| {
             (
                 name.to_owned(),
@@ -248,7 +269,8 @@ pub async fn get_reclaim_policies(
             )
         }))
     });
-    let found: Result<Vec<_>, Trouble> = join_all(gets).await.into_iter().collect();
+
+    let found: Result<Vec<_>, ApiError> = join_all(gets).await.into_iter().collect();
     Fact::from(
         found
             .map(|found| found.into_iter().flatten().collect())
@@ -256,10 +278,14 @@ pub async fn get_reclaim_policies(
     )
 }
 
-/// The same for every `PersistentVolume`, in one request.
+/// Lists the reclaim policy of every `PersistentVolume`, by name.
 pub async fn list_reclaim_policies(api: &Api) -> Fact<BTreeMap<String, String>> {
-    let ask = listing("/api/v1", "persistentvolumes", Scope::AllNamespaces);
-    let found = list::<RawVolume>(api, &ask, ListParams::default()).await;
+    let api_request = list_request(
+        "/api/v1",
+        "persistentvolumes",
+        NamespaceScope::AllNamespaces,
+    );
+    let found = list_objects::<RawVolume>(api, &api_request, ListParams::default()).await;
     let policy = |volume: RawVolume| {
         (
             volume.metadata.name,
@@ -273,10 +299,10 @@ pub async fn list_reclaim_policies(api: &Api) -> Fact<BTreeMap<String, String>> 
     )
 }
 
-fn if_there<T>(found: Result<T, Trouble>) -> Result<Option<T>, Trouble> {
+fn none_if_not_found<T>(found: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
     match found {
         Ok(object) => Ok(Some(object)),
-        Err(trouble) if trouble.kind == Kind::NotFound => Ok(None),
-        Err(trouble) => Err(trouble),
+        Err(api_error) if api_error.kind == FailureKind::NotFound => Ok(None),
+        Err(api_error) => Err(api_error),
     }
 }

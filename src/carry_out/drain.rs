@@ -1,59 +1,66 @@
-//! Closes the connections of clients that are to leave a server.
+//! Closes the connections of clients, so that they move to another server.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::api::writes::Denied;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 
-use super::server::Connection;
+use super::server::SqlConnection;
 
-/// Clients, without the threads of the server, replicas, and programs in its pod.
-const CLIENTS: &str = "information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND HOST NOT IN ('', 'localhost') AND USER NOT IN \
+/// The table and condition that select client connections: not the threads of the server, replicas,
+/// or programs in its pod.
+const CLIENT_CONNECTIONS_SQL: &str = "information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND HOST NOT IN ('', 'localhost') AND USER NOT IN \
                        ('system user', 'event_scheduler', 'unauthenticated user') AND COMMAND NOT LIKE 'Binlog Dump%'";
-/// Between two statements of a client, with no transaction open.
-const IDLE: &str = " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)";
-const PAUSE: Duration = Duration::from_millis(200);
+/// The additional condition for a connection that is between two statements and has no open
+/// transaction.
+const IDLE_CONDITION_SQL: &str = " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)";
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The statement that closes those connections of clients for which `condition` is true. One that ends meanwhile is no error (1094).
-fn closes(condition: &str) -> String {
+/// Builds the statement that kills the client connections that match `condition`. It ignores
+/// connections that end meanwhile (error 1094).
+fn kill_clients_statement(condition: &str) -> String {
     format!(
-        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR client IN (SELECT ID FROM {CLIENTS}{condition}) DO KILL \
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR client IN (SELECT ID FROM {CLIENT_CONNECTIONS_SQL}{condition}) DO KILL \
          client.ID; END FOR; END"
     )
 }
 
-/// Closes all of them at once.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn release(connection: &mut Connection) -> Result<(), Denied> {
-    connection.tell(&closes("")).await.map(drop)
+/// Closes all client connections at once.
+pub(super) async fn kill_client_connections(
+    connection: &mut SqlConnection,
+) -> Result<(), ChangeFailure> {
+    connection
+        .execute(&kill_clients_statement(""))
+        .await
+        .map(drop)
 }
 
-/// Closes each of them as soon as it has no open transaction, and the last ones after `patience`.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn drain(api: &Api, pod: &PodRef, patience: Duration) -> Result<(), Denied> {
-    let mut connection = Connection::open(api, pod).await?;
-    let (until, idle, left) = (
-        Instant::now() + patience,
-        closes(IDLE),
-        format!("SELECT ID FROM {CLIENTS}"),
-    );
+/// Closes each client connection as soon as it has no open transaction, and the remaining ones
+/// after `grace_period`.
+pub(super) async fn drain_connections(
+    api: &Api,
+    pod: &PodRef,
+    grace_period: Duration,
+) -> Result<(), ChangeFailure> {
+    let mut connection = SqlConnection::open(api, pod).await?;
+    let deadline = Instant::now() + grace_period;
+    let kill_idle_clients = kill_clients_statement(IDLE_CONDITION_SQL);
+    let list_clients = format!("SELECT ID FROM {CLIENT_CONNECTIONS_SQL}");
+
     loop {
-        if Instant::now() >= until {
-            release(&mut connection).await?;
+        if Instant::now() >= deadline {
+            kill_client_connections(&mut connection).await?;
             break;
         }
-        connection.tell(&idle).await?;
-        if connection.tell(&left).await?.is_empty() {
+        connection.execute(&kill_idle_clients).await?;
+        if connection.execute(&list_clients).await?.is_empty() {
             break;
         }
-        sleep(PAUSE).await;
+        sleep(DRAIN_POLL_INTERVAL).await;
     }
-    connection.end();
+
+    connection.close();
     Ok(())
 }

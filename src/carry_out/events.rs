@@ -1,96 +1,115 @@
-//! Scheduled events when another server becomes the primary. They run with the permissions of their definer, so `read_only` does not stop those
-//! of an administrator. Replicas have them disabled, also those that an administrator has disabled on the primary.
+//! Moves scheduled events to the new primary. Events run with the privileges of their definer, so
+//! `read_only` does not stop those of an administrator. Replicas show all events as disabled, also
+//! those that an administrator has disabled on the primary.
 
 use crate::api::PodRef;
-use crate::api::sql::connection::PLAIN;
-use crate::api::sql::xml::Value;
-use crate::api::writes::Denied;
+use crate::api::sql::connection::RESET_SQL_MODE;
+use crate::api::sql::xml::SqlValue;
+use crate::api::writes::ChangeFailure;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::sql::literal;
+use crate::model::sql::quote_string;
 
-use super::act::Hands;
-use super::server::Connection;
+use super::executor::StepExecutor;
+use super::server::SqlConnection;
 
-/// Every server has these settings for itself.
-const UNLOGGED: &str = "SET SESSION sql_log_bin = 0";
-/// Of the events that are disabled here, those that ran here before: an event that was replicated has the id of another server.
-const RAN: &str = "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = @@server_id";
+/// Turns off the binary log for the session, because each server keeps its own status of the
+/// events.
+const DISABLE_BINLOG_SQL: &str = "SET SESSION sql_log_bin = 0";
+/// Selects the disabled events that used to run on this server; a replicated event has the id of
+/// another server as its originator.
+const FORMERLY_ENABLED_CONDITION: &str =
+    "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = @@server_id";
 
-/// Disables the events that run on a server, because it is no primary any more. An error is no reason to leave clients without a primary: the
-/// last step of the switchover does it again.
-pub(super) async fn disable(connection: &mut Connection) {
-    if connection.tell(UNLOGGED).await.is_ok() {
+/// Disables the enabled events of a server that is no longer the primary. Errors are ignored, so
+/// that they do not leave clients without a primary: the last step of the switchover does it again.
+pub(super) async fn disable_events(connection: &mut SqlConnection) {
+    if connection.execute(DISABLE_BINLOG_SQL).await.is_ok() {
         connection
-            .tell(&change("STATUS = 'ENABLED'", "DISABLE ON SLAVE"))
+            .execute(&alter_events_statement(
+                "STATUS = 'ENABLED'",
+                "DISABLE ON SLAVE",
+            ))
             .await
             .ok();
     }
 }
 
-impl Hands<'_> {
-    /// The events that ran on `from` run on `to`, and only there. If `from` does not respond, it is unknown which ones ran.
+impl StepExecutor<'_> {
+    /// Makes the events that ran on `from` run on `to`, and only there. If `from` does not respond,
+    /// it is unknown which ones ran.
     pub(super) async fn move_events(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         from: Option<Ordinal>,
         to: Ordinal,
-    ) -> Result<(), Denied> {
-        let set = &seen.objects.stateful_set;
+    ) -> Result<(), ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
         let responds = |ordinal: &Ordinal| {
-            seen.members
+            snapshot
+                .members
                 .get(ordinal)
                 .is_some_and(|member| member.server.known().is_ok())
         };
-        let mut ran = Vec::new();
+
+        let mut former_events = Vec::new();
         if let Some(from) = from.filter(responds) {
-            let mut connection = Connection::open(self.api, &PodRef::of(set, from)).await?;
-            if !is_available(&mut connection).await? {
+            let mut connection =
+                SqlConnection::open(self.api, &PodRef::for_member(set, from)).await?;
+            if !has_event_scheduler(&mut connection).await? {
                 return Ok(());
             }
-            disable(&mut connection).await;
-            ran = connection
-                .tell(&format!(
-                    "SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE {RAN}"
+            disable_events(&mut connection).await;
+            former_events = connection
+                .execute(&format!(
+                    "SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE {FORMERLY_ENABLED_CONDITION}"
                 ))
                 .await?;
-            connection.end();
+            connection.close();
         }
-        let names = ran.into_iter().filter_map(|row: Vec<Value>| {
+
+        let names = former_events.into_iter().filter_map(|row: Vec<SqlValue>| {
             let [Some(schema), Some(name)] = &row[..] else {
                 return None;
             };
-            Some(format!("({}, {})", literal(schema), literal(name)))
+            Some(format!(
+                "({}, {})",
+                quote_string(schema),
+                quote_string(name)
+            ))
         });
         let names: Vec<String> = names.collect();
-        let named = if names.is_empty() {
+        let or_named_events = if names.is_empty() {
             String::new()
         } else {
             format!(" OR (EVENT_SCHEMA, EVENT_NAME) IN ({})", names.join(", "))
         };
-        let mut connection = Connection::open(self.api, &PodRef::of(set, to)).await?;
-        if is_available(&mut connection).await? {
-            connection.tell(PLAIN).await?;
-            connection.tell(UNLOGGED).await?;
+
+        let mut connection = SqlConnection::open(self.api, &PodRef::for_member(set, to)).await?;
+        if has_event_scheduler(&mut connection).await? {
+            connection.execute(RESET_SQL_MODE).await?;
+            connection.execute(DISABLE_BINLOG_SQL).await?;
             connection
-                .tell(&change(
-                    &format!("STATUS = 'SLAVESIDE_DISABLED' AND (ORIGINATOR = @@server_id{named})"),
+                .execute(&alter_events_statement(
+                    &format!("STATUS = 'SLAVESIDE_DISABLED' AND (ORIGINATOR = @@server_id{or_named_events})"),
                     "ENABLE",
                 ))
                 .await?;
         }
-        connection.end();
+        connection.close();
         Ok(())
     }
 }
 
 /// Enables the events that a physical restore has marked with originator 0.
-pub(super) async fn enable_restored(connection: &mut Connection) -> Result<(), Denied> {
-    if is_available(connection).await? {
-        connection.tell(PLAIN).await?;
-        connection.tell(UNLOGGED).await?;
+pub(super) async fn enable_restored_events(
+    connection: &mut SqlConnection,
+) -> Result<(), ChangeFailure> {
+    if has_event_scheduler(connection).await? {
+        connection.execute(RESET_SQL_MODE).await?;
+        connection.execute(DISABLE_BINLOG_SQL).await?;
         connection
-            .tell(&change(
+            .execute(&alter_events_statement(
                 "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = 0",
                 "ENABLE",
             ))
@@ -99,15 +118,18 @@ pub(super) async fn enable_restored(connection: &mut Connection) -> Result<(), D
     Ok(())
 }
 
-/// With `event_scheduler=DISABLED`, no statement about events is accepted, and none runs.
-async fn is_available(connection: &mut Connection) -> Result<bool, Denied> {
-    let rows = connection.tell("SELECT @@GLOBAL.event_scheduler").await?;
+/// Whether the server supports events. With `event_scheduler=DISABLED`, none runs, and no statement
+/// about them is accepted.
+async fn has_event_scheduler(connection: &mut SqlConnection) -> Result<bool, ChangeFailure> {
+    let rows = connection
+        .execute("SELECT @@GLOBAL.event_scheduler")
+        .await?;
     Ok(rows.first().and_then(|row| row.first()?.as_deref()) != Some("DISABLED"))
 }
 
-/// Changes the status of all events for which `which` is true. Without DEFINER and character sets, those of this session would replace the
-/// ones of the event.
-fn change(which: &str, to: &str) -> String {
+/// Builds the statement that sets the status of all events that match `condition`. It repeats the
+/// definer and character sets of each event, which those of this session would otherwise replace.
+fn alter_events_statement(condition: &str, new_status: &str) -> String {
     let quoted = |name: &str| format!("'`', REPLACE({name}, '`', '``'), '`'");
     let [user, host, schema, name] = [
         "event.user",
@@ -116,11 +138,12 @@ fn change(which: &str, to: &str) -> String {
         "event.EVENT_NAME",
     ]
     .map(quoted);
+
     format!(
         "BEGIN NOT ATOMIC FOR event IN (SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, \
          SUBSTRING_INDEX(DEFINER, '@', -1) AS host, LEFT(DEFINER, CHAR_LENGTH(DEFINER) - CHAR_LENGTH(SUBSTRING_INDEX(DEFINER, '@', -1)) - 1) \
-         AS user FROM information_schema.EVENTS WHERE {which}) DO SET SESSION character_set_client = event.CHARACTER_SET_CLIENT, \
+         AS user FROM information_schema.EVENTS WHERE {condition}) DO SET SESSION character_set_client = event.CHARACTER_SET_CLIENT, \
          collation_connection = event.COLLATION_CONNECTION; EXECUTE IMMEDIATE CONCAT('ALTER DEFINER = ', {user}, '@', {host}, ' EVENT ', \
-         {schema}, '.', {name}, ' {to}'); END FOR; END"
+         {schema}, '.', {name}, ' {new_status}'); END FOR; END"
     )
 }

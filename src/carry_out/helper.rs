@@ -1,4 +1,5 @@
-//! Helper pods: checked by a dry run, created, used, deleted. If this program dies, the Job controller ends and deletes them.
+//! Helper pods: checked by a dry run, created, used, deleted. If this program dies, the Job
+//! controller ends and deletes them.
 
 mod init_containers;
 mod progress;
@@ -13,149 +14,175 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::exec::{ExecEnd, exec_until};
-use crate::api::objects::{Pods, Scope, list_pods};
-use crate::api::pod_log::{LogPart, log_end};
-use crate::api::script::LOADER;
-use crate::api::writes::{Denied, Resource, create, delete, read};
+use crate::api::exec::{ExecOutcome, exec_until_line};
+use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
+use crate::api::pod_log::{LogPart, read_log_tail};
+use crate::api::script::SCRIPT_LOADER_ARGV;
+use crate::api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{
-    CONTAINER, HELPER_LABEL, Helper, HelperKind, SET_LABEL, StateChange, accepted, formed,
-    missing_provider, selector, version, written,
+    GrastateChange, HELPER_CONTAINER, HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL,
+    check_admitted_pod, confirm_grastate_written, confirm_gvwstate_written, helper_selector,
+    missing_provider, parse_server_version,
 };
-use crate::decide::operation::learned::Tried;
-use crate::failure::{Failure, Kind as Trouble};
+use crate::decide::operation::plan::action_results::ImageTestResult;
+use crate::failure::{Failure, FailureKind as Trouble};
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::recovered::{Recovered, RecoveredBy, from_helper};
+use crate::model::recovered::{RecoveredBy, RecoveredPosition, parse_helper_output};
 use crate::model::snapshot::Snapshot;
 use crate::observe::probe;
 use crate::process::Clock;
 
-use progress::{HelperProgress, has_ended, is_nodeless, progress};
+use progress::{HelperPodState, has_job_ended, helper_pod_state, is_volume_node_missing};
 
-/// A pod starts within seconds; attaching a volume may take longer.
-const START_LIMIT: Duration = Duration::from_secs(60);
-/// The same if the node of its volume is missing: that node will not return within a minute.
-const NODELESS_LIMIT: Duration = Duration::from_secs(15);
-/// The same if a volume has to be created, and an image pulled.
-const MAKING_LIMIT: Duration = Duration::from_secs(300);
+/// The time limit for the start of a helper pod. It starts within seconds, but attaching a volume
+/// may take longer.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The start timeout if the node of the pod's volume is missing: that node will not return within a
+/// minute.
+const MISSING_NODE_START_TIMEOUT: Duration = Duration::from_secs(15);
+/// The start timeout if a volume has to be provisioned, and an image pulled.
+const PROVISIONING_START_TIMEOUT: Duration = Duration::from_secs(300);
 /// The time limit for reading a few small files.
-const READ_LIMIT: Duration = Duration::from_secs(15);
+const READ_FILES_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time limit for the deletion of a Job and its pod.
-const GONE_LIMIT: Duration = Duration::from_secs(30);
-/// Position recovery prints some tens of lines.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How many lines of a helper's log are read. Position recovery prints some tens.
 const LOG_LINES: i64 = 2000;
-const MAX_OUTPUT: usize = 1 << 20;
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
-/// The helper pods of one run.
-pub struct Helpers<'a> {
+/// Creates, uses and removes the helper pods of one run.
+pub struct HelperRunner<'a> {
     api: &'a Api,
     namespace: &'a str,
     clock: Clock,
     /// The pause between two checks of a pod that starts or ends.
-    check: Duration,
-    /// Every Job that was requested and not yet deleted, by name: its uid, or `None` if there was no response.
-    alive: RefCell<BTreeMap<String, Option<String>>>,
+    check_interval: Duration,
+    /// Every Job that was requested and not yet deleted, by name: its uid, or `None` if there was
+    /// no response.
+    pending_jobs: RefCell<BTreeMap<String, Option<String>>>,
     /// The Jobs whose pod an init container has kept from starting.
     blocked_by_init: RefCell<BTreeSet<String>>,
-    created: Cell<bool>,
-    /// Whether one of them has run, or may have run.
-    ran: Cell<bool>,
-    /// Whether the next step may begin while a pod that writes no more is being removed: it does not need the volume for itself.
-    overlap: bool,
+    has_created_job: Cell<bool>,
+    /// Whether any helper pod has run, or may have run.
+    may_have_run: Cell<bool>,
+    /// Whether the next step may begin while a pod that no longer writes is being removed, because
+    /// that step does not need the volume exclusively.
+    can_overlap: bool,
 }
 
-/// A created Job.
+/// The name and uid of a Job that was created.
 struct CreatedJob {
-    job: String,
+    name: String,
     uid: String,
 }
 
-impl<'a> Helpers<'a> {
+impl<'a> HelperRunner<'a> {
     #[must_use]
-    pub fn new(api: &'a Api, namespace: &'a str, clock: Clock, check: Duration) -> Self {
+    pub fn new(api: &'a Api, namespace: &'a str, clock: Clock, check_interval: Duration) -> Self {
         Self {
             api,
             namespace,
             clock,
-            check,
-            alive: RefCell::default(),
+            check_interval,
+            pending_jobs: RefCell::default(),
             blocked_by_init: RefCell::default(),
-            created: Cell::new(false),
-            ran: Cell::new(false),
-            overlap: false,
+            has_created_job: Cell::new(false),
+            may_have_run: Cell::new(false),
+            can_overlap: false,
         }
     }
 
     #[must_use]
-    pub fn overlapping(self, overlap: bool) -> Self {
-        Self { overlap, ..self }
+    pub fn with_overlap(self, can_overlap: bool) -> Self {
+        Self {
+            can_overlap,
+            ..self
+        }
     }
 
-    /// Whether any was created at all, or may have been.
+    /// Whether any Job was created, or may have been.
     #[must_use]
-    pub const fn created_any(&self) -> bool {
-        self.created.get()
+    pub const fn has_created_any(&self) -> bool {
+        self.has_created_job.get()
     }
 
-    /// The failure of a change by a single helper. If the helper never ran, it is certain that nothing was changed.
+    /// The failure of a change by a single helper. If the helper never ran, it is certain that
+    /// nothing was changed.
     #[must_use]
-    pub fn denied(&self, words: String) -> Denied {
-        if self.ran.get() {
-            Denied::Refused(words)
+    pub fn change_failure(&self, message: String) -> ChangeFailure {
+        if self.may_have_run.get() {
+            ChangeFailure::Rejected(message)
         } else {
-            Denied::Undone(words)
+            ChangeFailure::NotRun(message)
         }
     }
 
-    /// Asks the API server whether it would accept each of them, before the first is created (safety C3).
-    pub async fn prove(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, Denied> {
-        let proofs = helpers.iter().map(|helper| async {
-            let proof = async {
-                let pod = create(
+    /// Checks each helper by a dry run before the first is created (safety C3), and returns those
+    /// that the API server would reject.
+    pub async fn find_rejected(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, ChangeFailure> {
+        let dry_runs = helpers.iter().map(|helper| async {
+            let dry_run = async {
+                let pod = create_object(
                     self.api,
-                    Resource::Pods,
+                    ResourceKind::Pods,
                     self.namespace,
-                    &helper.pod(),
+                    &helper.pod_manifest(),
                     true,
                 )
                 .await?;
-                accepted(helper, &pod).map_err(Denied::Refused)?;
-                match create(self.api, Resource::Jobs, self.namespace, &helper.job, true).await {
-                    // A Job of an earlier or of a running command: that is handled when this one is created.
-                    Ok(_) | Err(Denied::Exists) => Ok(()),
+                check_admitted_pod(helper, &pod).map_err(ChangeFailure::Rejected)?;
+                match create_object(
+                    self.api,
+                    ResourceKind::Jobs,
+                    self.namespace,
+                    &helper.job_manifest,
+                    true,
+                )
+                .await
+                {
+                    // A Job of an earlier or of a running command: that is handled when this one is
+                    // created.
+                    Ok(_) | Err(ChangeFailure::AlreadyExists) => Ok(()),
                     Err(denied) => Err(denied),
                 }
             };
-            Some((helper.ordinal, proof.await.err()?))
+            Some((helper.ordinal, dry_run.await.err()?))
         });
-        join_all(proofs).await.into_iter().flatten().collect()
+        join_all(dry_runs).await.into_iter().flatten().collect()
     }
 
-    /// Waits until no Job of an earlier command with one of these names is running: it is not watched any more, and ends at its own
-    /// deadline.
+    /// Waits until no Job of an earlier command with one of these names is running. Nothing watches
+    /// such a Job any more, and it ends at its own deadline.
     ///
     /// # Errors
-    /// It does not end, or cannot be read.
-    pub async fn outlast(&self, helpers: &[Helper]) -> Result<(), Denied> {
-        let began = Instant::now();
+    /// The Job does not end, or cannot be read.
+    pub async fn wait_for_earlier_jobs(&self, helpers: &[Helper]) -> Result<(), ChangeFailure> {
+        let started_at = Instant::now();
         for helper in helpers {
-            let limit = helper.kind.lifetime() + GONE_LIMIT;
+            let limit = helper.kind.lifetime() + DELETION_TIMEOUT;
             loop {
-                match read(self.api, Resource::Jobs, self.namespace, &helper.name).await {
-                    Err(Denied::Gone) => break,
-                    Ok(job) if has_ended(&job) => break,
-                    Ok(_) if began.elapsed() > limit => {
-                        return Err(Denied::Refused(format!(
+                match read_object(self.api, ResourceKind::Jobs, self.namespace, &helper.name).await
+                {
+                    Err(ChangeFailure::NotFound) => break,
+                    Ok(job) if has_job_ended(&job) => break,
+                    Ok(_) if started_at.elapsed() > limit => {
+                        return Err(ChangeFailure::Rejected(format!(
                             "the Job {} of an earlier command does not end",
                             helper.name
                         )));
                     }
-                    Err(denied @ Denied::Lost(_)) if began.elapsed() > limit => return Err(denied),
-                    Ok(_) | Err(Denied::Lost(_)) => sleep(self.check).await,
+                    Err(denied @ ChangeFailure::OutcomeUnknown(_))
+                        if started_at.elapsed() > limit =>
+                    {
+                        return Err(denied);
+                    }
+                    Ok(_) | Err(ChangeFailure::OutcomeUnknown(_)) => {
+                        sleep(self.check_interval).await;
+                    }
                     Err(denied) => return Err(denied),
                 }
             }
@@ -163,27 +190,29 @@ impl<'a> Helpers<'a> {
         Ok(())
     }
 
-    /// Reads the files of every ordinal of `helpers`.
-    pub async fn inspect(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, Fact<Disk>> {
+    /// Runs the helpers, and returns the state files that each has read.
+    pub async fn inspect_volumes(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, Fact<Disk>> {
         let checks = helpers.iter().map(|helper| async move {
-            let found = self.with_pod(helper, |pod| self.check(helper, pod)).await;
+            let found = self
+                .with_pod(helper, |pod| self.read_state_files(helper, pod))
+                .await;
             (helper.ordinal, found.unwrap_or_else(Fact::Unknown))
         });
         join_all(checks).await.into_iter().collect()
     }
 
-    /// Recovers the position of every ordinal of `helpers`.
-    pub async fn recover(
+    /// Runs the helpers, and returns the position that each has recovered.
+    pub async fn recover_positions(
         &self,
         helpers: &[Helper],
-        seen: &Snapshot,
-    ) -> BTreeMap<Ordinal, Recovered> {
+        snapshot: &Snapshot,
+    ) -> BTreeMap<Ordinal, RecoveredPosition> {
         let recoveries = helpers.iter().map(|helper| async move {
-            let log = Box::pin(self.log_under_any_host_name(helper, seen)).await;
+            let log = Box::pin(self.run_with_host_name_fallback(helper, snapshot)).await;
             let recovered = match log {
-                Ok(Fact::Known(log)) => from_helper(&log),
-                Ok(Fact::Unknown(why)) | Err(why) => Recovered {
-                    by: RecoveredBy::Helper,
+                Ok(Fact::Known(log)) => parse_helper_output(&log),
+                Ok(Fact::Unknown(why)) | Err(why) => RecoveredPosition {
+                    recovered_by: RecoveredBy::Helper,
                     position: Fact::Unknown(why),
                 },
             };
@@ -192,241 +221,271 @@ impl<'a> Helpers<'a> {
         join_all(recoveries).await.into_iter().collect()
     }
 
-    /// Changes `grastate.dat`, and reads it back.
-    ///
-    /// # Errors
-    /// It was refused, or it is not known whether it was made.
-    pub async fn write(&self, helper: &Helper, change: &StateChange) -> Result<(), Why> {
-        let log = self.with_pod(helper, |pod| self.log(pod)).await?;
+    /// Changes `grastate.dat`, and reads it back. After an error, the change may or may not have
+    /// been made.
+    pub async fn write_grastate(
+        &self,
+        helper: &Helper,
+        change: &GrastateChange,
+    ) -> Result<(), Why> {
+        let log = self.with_pod(helper, |pod| self.read_log(pod)).await?;
         match log {
-            Fact::Known(log) => written(&log, change).map_err(Why::Failed),
+            Fact::Known(log) => confirm_grastate_written(&log, change).map_err(Why::Failed),
             Fact::Unknown(why) => Err(why),
         }
     }
 
-    /// Writes a `gvwstate.dat`.
-    ///
-    /// # Errors
-    /// It was refused, or it is not known whether it was written.
-    pub async fn form(&self, helper: &Helper) -> Result<(), Why> {
-        match self.with_pod(helper, |pod| self.log(pod)).await? {
-            Fact::Known(log) => formed(&log).map_err(Why::Failed),
+    /// Writes `gvwstate.dat`. After an error, the file may or may not have been written.
+    pub async fn write_gvwstate(&self, helper: &Helper) -> Result<(), Why> {
+        match self.with_pod(helper, |pod| self.read_log(pod)).await? {
+            Fact::Known(log) => confirm_gvwstate_written(&log).map_err(Why::Failed),
             Fact::Unknown(why) => Err(why),
         }
     }
 
-    /// Starts an image once, and asks its server for its version.
-    ///
-    /// # Errors
-    /// The result is unknown.
-    pub async fn try_image(&self, helper: &Helper) -> Result<Tried, Denied> {
-        match self.with_pod(helper, |pod| self.log(pod)).await {
+    /// Starts an image once, and asks its server for its version. Fails only if the result is
+    /// unknown.
+    pub async fn try_image(&self, helper: &Helper) -> Result<ImageTestResult, ChangeFailure> {
+        match self.with_pod(helper, |pod| self.read_log(pod)).await {
             Ok(Fact::Known(log)) => Ok(match missing_provider(&log) {
-                Some(path) => Tried::NoProvider(path.to_owned()),
-                None => version(&log).map_or_else(Tried::Unusable, Tried::Version),
+                Some(path) => ImageTestResult::MissingGaleraLibrary(path.to_owned()),
+                None => parse_server_version(&log)
+                    .map_or_else(ImageTestResult::Unusable, ImageTestResult::Version),
             }),
-            Err(Why::Failed(why)) => Ok(Tried::Unusable(why)),
-            Ok(Fact::Unknown(why)) | Err(why) => Err(Denied::Lost(why.to_string())),
+            Err(Why::Failed(why)) => Ok(ImageTestResult::Unusable(why)),
+            Ok(Fact::Unknown(why)) | Err(why) => {
+                Err(ChangeFailure::OutcomeUnknown(why.to_string()))
+            }
         }
     }
 
-    /// Does `work` while the pod runs, waits for its end, and returns its log. A pod that had nothing to do may have ended before.
-    ///
-    /// # Errors
-    /// The pod did not run, or the work failed.
-    pub async fn beside<F: Future<Output = Result<(), Why>>>(
+    /// Runs `work` while the helper pod runs, waits for the pod to end, and returns its log. `work`
+    /// is skipped if the pod had nothing to do and has already ended.
+    pub async fn run_to_completion<F: Future<Output = Result<(), Why>>>(
         &self,
         helper: &Helper,
         work: impl FnOnce(Pod) -> F,
     ) -> Result<String, Why> {
-        let made = self.make(helper).await?;
-        let worked = async {
-            let pod = self.wait(helper, &made).await?;
-            if matches!(progress(&pod), HelperProgress::Runs) {
+        let created_job = self.create_job(helper).await?;
+        let running = async {
+            let pod = self.wait_until_usable(helper, &created_job).await?;
+            if matches!(helper_pod_state(&pod), HelperPodState::Running) {
                 work(pod).await?;
             }
-            let ended = self.ended(helper, &made).await?;
-            self.log(ended).await.known().cloned().map_err(Clone::clone)
+            let ended_pod = self.wait_for_end(helper, &created_job).await?;
+            self.read_log(ended_pod)
+                .await
+                .known()
+                .cloned()
+                .map_err(Clone::clone)
         };
-        let log = Box::pin(worked).await;
-        self.remove(&made).await;
+
+        let log = Box::pin(running).await;
+        self.remove_and_wait(&created_job).await;
         log
     }
 
-    /// Waits for the end of a pod that runs.
-    async fn ended(&self, helper: &Helper, made: &CreatedJob) -> Result<Pod, Why> {
-        let began = Instant::now();
-        while began.elapsed() < helper.kind.lifetime() {
-            match self.pod_of(made).await.map_err(unread)? {
-                Some(pod) if matches!(progress(&pod), HelperProgress::Ended) => return Ok(pod),
+    /// Waits until a running helper pod has ended.
+    async fn wait_for_end(&self, helper: &Helper, created_job: &CreatedJob) -> Result<Pod, Why> {
+        let started_at = Instant::now();
+        while started_at.elapsed() < helper.kind.lifetime() {
+            match self
+                .find_job_pod(created_job)
+                .await
+                .map_err(why_from_failure)?
+            {
+                Some(pod) if matches!(helper_pod_state(&pod), HelperPodState::Ended) => {
+                    return Ok(pod);
+                }
                 Some(_) => {}
                 // Evicted, or its node was drained: a Job makes no second one.
                 None => return Err(Why::Failed("its helper pod was deleted".to_owned())),
             }
-            sleep(self.check).await;
+            sleep(self.check_interval).await;
         }
+
         Err(Why::Failed(format!(
             "its helper pod did not finish within {} s",
             helper.kind.lifetime().as_secs()
         )))
     }
 
-    /// Deletes the remaining ones, and returns the names of those whose deletion is not confirmed: they end at their own deadline.
+    /// Deletes the remaining Jobs, and returns the names of those whose deletion is not confirmed:
+    /// they end at their own deadline.
     pub async fn remove_all(&self) -> Vec<String> {
-        let alive = self.alive.borrow().clone();
-        let removed = join_all(alive.iter().map(|(job, uid)| async move {
+        let pending_jobs = self.pending_jobs.borrow().clone();
+        let removed = join_all(pending_jobs.iter().map(|(job, uid)| async move {
             match uid {
                 Some(uid) => {
-                    self.remove(&CreatedJob {
-                        job: job.clone(),
+                    self.remove_and_wait(&CreatedJob {
+                        name: job.clone(),
                         uid: uid.clone(),
                     })
                     .await
                 }
-                None => self.was_not_made(job).await,
+                None => self.confirm_not_created(job).await,
             }
         }));
+
         removed
             .await
             .into_iter()
-            .zip(alive)
-            .filter(|(gone, _)| !gone)
+            .zip(pending_jobs)
+            .filter(|(is_gone, _)| !is_gone)
             .map(|(_, (job, _))| job)
             .collect()
     }
 
-    /// Waits until no helper pod of a StatefulSet exists any more: that of a step may outlast it by seconds.
-    pub async fn outlive(&self, set: &str) {
-        let selector = selector(set);
+    /// Waits until a StatefulSet has no helper pods any more. The pod of a step may outlast the
+    /// step by seconds.
+    pub async fn wait_until_all_gone(&self, set: &str) {
+        let selector = helper_selector(set);
         let work = async {
             while list_pods(
                 self.api,
-                Scope::Namespace(self.namespace),
-                &Pods::Selected(&selector),
+                NamespaceScope::Namespace(self.namespace),
+                &PodFilter::LabelSelector(&selector),
             )
             .await
             .is_ok_and(|found| !found.is_empty())
             {
-                sleep(self.check).await;
+                sleep(self.check_interval).await;
             }
         };
-        // One whose node does not respond ends at its own deadline.
-        let _ = timeout(GONE_LIMIT, work).await;
+        // A pod whose node does not respond ends at its own deadline.
+        let _ = timeout(DELETION_TIMEOUT, work).await;
     }
 
-    /// Whether an interrupted request has created no Job. An existing one is not deleted: it may belong to another command.
-    async fn was_not_made(&self, job: &str) -> bool {
-        sleep(self.check).await;
+    /// Whether an interrupted request has created no Job. An existing one is not deleted: it may
+    /// belong to another command.
+    async fn confirm_not_created(&self, job: &str) -> bool {
+        sleep(self.check_interval).await;
         matches!(
-            read(self.api, Resource::Jobs, self.namespace, job).await,
-            Err(Denied::Gone)
+            read_object(self.api, ResourceKind::Jobs, self.namespace, job).await,
+            Err(ChangeFailure::NotFound)
         )
     }
 
-    /// Does `work` with the pod of `helper`, and removes it.
-    ///
-    /// # Errors
-    /// The pod cannot be used.
+    /// Starts the pod of `helper`, runs `work` with it, and removes it.
     pub async fn with_pod<T, F: Future<Output = T>>(
         &self,
         helper: &Helper,
         work: impl FnOnce(Pod) -> F,
     ) -> Result<T, Why> {
-        let made = self.make(helper).await?;
-        let result = match self.wait(helper, &made).await {
+        let created_job = self.create_job(helper).await?;
+        let result = match self.wait_until_usable(helper, &created_job).await {
             Ok(pod) => Ok(work(pod).await),
             Err(why) => Err(why),
         };
-        // What has ended, or only read, does no harm while its node removes it.
-        let gone = if self.overlap && result.is_ok() {
-            self.dismiss(&made).await
+
+        // A pod that has ended, or that only reads, does no harm while its node removes it.
+        let is_gone = if self.can_overlap && result.is_ok() {
+            self.remove_without_waiting(&created_job).await
         } else {
-            self.remove(&made).await
+            self.remove_and_wait(&created_job).await
         };
         // If it is not gone, it stays on the list, and is deleted at the end of the command.
-        self.ran.set(self.ran.get() || !gone);
+        self.may_have_run.set(self.may_have_run.get() || !is_gone);
         result
     }
 
-    /// Deletes a Job whose pod writes no more, without waiting for the pod. It stays on the list of those to check at the end.
-    async fn dismiss(&self, made: &CreatedJob) -> bool {
-        let deleted = delete(
+    /// Deletes a Job whose pod writes no more, without waiting for the pod. It stays on the list of
+    /// those to check at the end.
+    async fn remove_without_waiting(&self, created_job: &CreatedJob) -> bool {
+        let deleted = delete_object(
             self.api,
-            Resource::Jobs,
+            ResourceKind::Jobs,
             self.namespace,
-            &made.job,
-            &made.uid,
+            &created_job.name,
+            &created_job.uid,
             false,
         )
         .await;
-        matches!(deleted, Ok(()) | Err(Denied::Gone)) || self.remove(made).await
+        matches!(deleted, Ok(()) | Err(ChangeFailure::NotFound))
+            || self.remove_and_wait(created_job).await
     }
 
-    async fn make(&self, helper: &Helper) -> Result<CreatedJob, Why> {
-        let created = match self.ask_for(helper).await {
-            Err(Denied::Exists) => {
-                self.clear(helper).await?;
-                self.ask_for(helper).await
+    async fn create_job(&self, helper: &Helper) -> Result<CreatedJob, Why> {
+        let created = match self.request_job(helper).await {
+            Err(ChangeFailure::AlreadyExists) => {
+                self.remove_earlier_job(helper).await?;
+                self.request_job(helper).await
             }
             created => created,
         };
-        let unsure = |words: &str| {
+
+        let why_uncertain = |message: &str| {
             Why::Failed(format!(
-                "it is unknown whether its helper pod {} was created ({words}); it ends by itself within {} s",
+                "it is unknown whether its helper pod {} was created ({message}); it ends by itself within {} s",
                 helper.name,
                 helper.kind.lifetime().as_secs()
             ))
         };
         let job = created.map_err(|denied| match denied {
-            Denied::Lost(words) => {
-                self.ran.set(true);
-                unsure(&words)
+            ChangeFailure::OutcomeUnknown(message) => {
+                self.may_have_run.set(true);
+                why_uncertain(&message)
             }
             other => other.into(),
         })?;
+
         // A Job is never watched or deleted by its name alone.
-        let uid = uid(&job)
-            .ok_or_else(|| unsure("the response of the API server contains no uid"))?
+        let uid = object_uid(&job)
+            .ok_or_else(|| why_uncertain("the response of the API server contains no uid"))?
             .to_owned();
-        self.alive
+        self.pending_jobs
             .borrow_mut()
             .insert(helper.name.clone(), Some(uid.clone()));
         Ok(CreatedJob {
-            job: helper.name.clone(),
+            name: helper.name.clone(),
             uid,
         })
     }
 
-    /// Creates the Job. It is added to the list before the request is sent, so that it is not forgotten after an interrupt.
-    async fn ask_for(&self, helper: &Helper) -> Result<Value, Denied> {
-        self.alive.borrow_mut().insert(helper.name.clone(), None);
-        self.created.set(true);
-        let created = create(self.api, Resource::Jobs, self.namespace, &helper.job, false).await;
-        if !matches!(created, Ok(_) | Err(Denied::Lost(_))) {
-            self.alive.borrow_mut().remove(&helper.name);
+    /// Creates the Job. It is added to the list before the request is sent, so that it is not
+    /// forgotten after an interrupt.
+    async fn request_job(&self, helper: &Helper) -> Result<Value, ChangeFailure> {
+        self.pending_jobs
+            .borrow_mut()
+            .insert(helper.name.clone(), None);
+        self.has_created_job.set(true);
+        let created = create_object(
+            self.api,
+            ResourceKind::Jobs,
+            self.namespace,
+            &helper.job_manifest,
+            false,
+        )
+        .await;
+        if !matches!(created, Ok(_) | Err(ChangeFailure::OutcomeUnknown(_))) {
+            self.pending_jobs.borrow_mut().remove(&helper.name);
         }
         created
     }
 
     /// Deletes the Job of an earlier command, if it is a helper of this StatefulSet and has ended.
-    async fn clear(&self, helper: &Helper) -> Result<(), Why> {
-        let job = match read(self.api, Resource::Jobs, self.namespace, &helper.name).await {
-            Ok(job) => job,
-            Err(Denied::Gone) => return Ok(()),
-            Err(denied) => return Err(denied.into()),
-        };
+    async fn remove_earlier_job(&self, helper: &Helper) -> Result<(), Why> {
+        let job =
+            match read_object(self.api, ResourceKind::Jobs, self.namespace, &helper.name).await {
+                Ok(job) => job,
+                Err(ChangeFailure::NotFound) => return Ok(()),
+                Err(denied) => return Err(denied.into()),
+            };
+
         let labels = &job["metadata"]["labels"];
-        let ours = labels[HELPER_LABEL] == helper.kind.name()
-            && labels[SET_LABEL] == helper.job["metadata"]["labels"][SET_LABEL]
+        let is_ours = labels[HELPER_LABEL] == helper.kind.name()
+            && labels[STATEFUL_SET_LABEL]
+                == helper.job_manifest["metadata"]["labels"][STATEFUL_SET_LABEL]
             && job["metadata"]["ownerReferences"][0]["uid"]
-                == helper.job["metadata"]["ownerReferences"][0]["uid"];
-        if !ours {
+                == helper.job_manifest["metadata"]["ownerReferences"][0]["uid"];
+        if !is_ours {
             return Err(Why::Failed(format!(
                 "there is a Job {} that is not a helper of this StatefulSet",
                 helper.name
             )));
         }
-        if !has_ended(&job) {
+
+        if !has_job_ended(&job) {
             let since = job["metadata"]["creationTimestamp"]
                 .as_str()
                 .unwrap_or("an unknown time");
@@ -436,17 +495,18 @@ impl<'a> Helpers<'a> {
                 helper.name
             )));
         }
-        let uid = uid(&job).ok_or_else(|| {
+
+        let uid = object_uid(&job).ok_or_else(|| {
             Why::Failed(format!(
                 "the response of the API server contains no uid of the ended Job {}",
                 helper.name
             ))
         })?;
-        let made = CreatedJob {
-            job: helper.name.clone(),
+        let created_job = CreatedJob {
+            name: helper.name.clone(),
             uid: uid.to_owned(),
         };
-        if self.remove(&made).await {
+        if self.remove_and_wait(&created_job).await {
             Ok(())
         } else {
             Err(Why::Failed(format!(
@@ -456,157 +516,177 @@ impl<'a> Helpers<'a> {
         }
     }
 
-    /// Waits until the pod can be used: one that reads files must run, one that recovers a position must have ended, one that takes a copy
-    /// may do either.
-    async fn wait(&self, helper: &Helper, made: &CreatedJob) -> Result<Pod, Why> {
-        let began = Instant::now();
-        let (running, ended) = match helper.kind {
-            HelperKind::Inspect | HelperKind::Store | HelperKind::Drill => (true, false),
+    /// Waits until the pod can be used: one that reads files must run, one that recovers a position
+    /// must have ended, one that takes a copy may do either.
+    async fn wait_until_usable(
+        &self,
+        helper: &Helper,
+        created_job: &CreatedJob,
+    ) -> Result<Pod, Why> {
+        let started_at = Instant::now();
+        let (accepts_running, accepts_ended) = match helper.kind {
+            HelperKind::Inspect | HelperKind::BackupStorage | HelperKind::TemporaryServer => {
+                (true, false)
+            }
             HelperKind::Seed => (true, true),
-            HelperKind::Recover
-            | HelperKind::Write
-            | HelperKind::Reset
-            | HelperKind::Try
-            | HelperKind::Trial
-            | HelperKind::Place => (false, true),
+            HelperKind::RecoverPosition
+            | HelperKind::WriteStateFile
+            | HelperKind::ResetPosition
+            | HelperKind::CheckImage
+            | HelperKind::TrialStart
+            | HelperKind::InstallCopy => (false, true),
         };
-        let limit = if running {
-            START_LIMIT
+        let limit = if accepts_running {
+            START_TIMEOUT
         } else {
             helper.kind.lifetime()
         };
+
         loop {
-            let pod = self.pod_of(made).await.map_err(unread)?;
+            let pod = self
+                .find_job_pod(created_job)
+                .await
+                .map_err(why_from_failure)?;
             let state = pod.as_ref().map_or(
-                HelperProgress::Waits("its pod was not created yet".to_owned()),
-                progress,
+                HelperPodState::Pending("its pod was not created yet".to_owned()),
+                helper_pod_state,
             );
-            self.ran.set(
-                self.ran.get() || matches!(state, HelperProgress::Runs | HelperProgress::Ended),
+            self.may_have_run.set(
+                self.may_have_run.get()
+                    || matches!(state, HelperPodState::Running | HelperPodState::Ended),
             );
-            let waits = match (state, &pod) {
-                (HelperProgress::Runs, Some(pod)) if running => return Ok(pod.clone()),
-                (HelperProgress::Ended, Some(pod)) if ended => return Ok(pod.clone()),
-                (HelperProgress::Ended, _) => {
+            let wait_reason = match (state, &pod) {
+                (HelperPodState::Running, Some(pod)) if accepts_running => return Ok(pod.clone()),
+                (HelperPodState::Ended, Some(pod)) if accepts_ended => return Ok(pod.clone()),
+                (HelperPodState::Ended, _) => {
                     return Err(Why::Failed(
                         "its helper pod ended before it could be used".to_owned(),
                     ));
                 }
-                (HelperProgress::Fails(why), _) => {
+                (HelperPodState::CannotStart(why), _) => {
                     let log = self.note_blocked_start(helper, pod.as_ref()).await;
                     return Err(Why::Failed(format!(
                         "its helper pod does not start: {why}{log}"
                     )));
                 }
-                (HelperProgress::Waits(why), _) => why,
-                (HelperProgress::Runs, _) => String::new(),
+                (HelperPodState::Pending(why), _) => why,
+                (HelperPodState::Running, _) => String::new(),
             };
-            let started = waits.is_empty();
+
+            let has_started = wait_reason.is_empty();
             let limit = match helper.kind {
-                HelperKind::Try => limit,
+                HelperKind::CheckImage => limit,
                 // A new volume has to be created first.
-                HelperKind::Seed | HelperKind::Store | HelperKind::Drill => MAKING_LIMIT,
-                _ if started => limit,
-                HelperKind::Inspect if is_nodeless(&waits) => NODELESS_LIMIT,
-                _ => START_LIMIT,
+                HelperKind::Seed | HelperKind::BackupStorage | HelperKind::TemporaryServer => {
+                    PROVISIONING_START_TIMEOUT
+                }
+                _ if has_started => limit,
+                HelperKind::Inspect if is_volume_node_missing(&wait_reason) => {
+                    MISSING_NODE_START_TIMEOUT
+                }
+                _ => START_TIMEOUT,
             };
-            if began.elapsed() >= limit {
+            if started_at.elapsed() >= limit {
                 let seconds = limit.as_secs();
-                return Err(Why::Failed(if started {
+                return Err(Why::Failed(if has_started {
                     format!("its helper pod did not finish within {seconds} s")
                 } else {
                     let log = self.note_blocked_start(helper, pod.as_ref()).await;
-                    format!("its helper pod did not start within {seconds} s: {waits}{log}")
+                    format!("its helper pod did not start within {seconds} s: {wait_reason}{log}")
                 }));
             }
-            sleep(self.check).await;
+            sleep(self.check_interval).await;
         }
     }
 
-    /// The pod of a Job.
-    async fn pod_of(&self, made: &CreatedJob) -> Result<Option<Pod>, Failure> {
-        // By the label of this program: that of the Job controller has another name before Kubernetes 1.27.
+    async fn find_job_pod(&self, created_job: &CreatedJob) -> Result<Option<Pod>, Failure> {
+        // By the label of this program: that of the Job controller has another name before
+        // Kubernetes 1.27.
         let found = list_pods(
             self.api,
-            Scope::Namespace(self.namespace),
-            &Pods::Selected(HELPER_LABEL),
+            NamespaceScope::Namespace(self.namespace),
+            &PodFilter::LabelSelector(HELPER_LABEL),
         )
         .await?;
-        let ours = found
+        let job_pod = found
             .into_values()
             .flatten()
-            .find(|pod| pod.controller.as_ref() == Some(&made.uid));
-        Ok(ours.map(|pod| pod.pod))
+            .find(|pod| pod.controller_uid.as_ref() == Some(&created_job.uid));
+        Ok(job_pod.map(|pod| pod.pod))
     }
 
-    async fn check(&self, helper: &Helper, pod: Pod) -> Fact<Disk> {
-        let mounts: Vec<&str> = helper.mounts.iter().map(String::as_str).collect();
-        let script = probe::script_at_rest(&mounts);
-        let asked: Timestamp = self.clock.now();
+    async fn read_state_files(&self, helper: &Helper, pod: Pod) -> Fact<Disk> {
+        let mounts: Vec<&str> = helper.mount_paths.iter().map(String::as_str).collect();
+        let script = probe::helper_probe_script(&mounts);
+        let requested_at: Timestamp = self.clock.now();
         let pod = PodRef {
             namespace: self.namespace.to_owned(),
             name: pod.name,
-            container: CONTAINER.to_owned(),
+            container: HELPER_CONTAINER.to_owned(),
         };
-        match exec_until(
+
+        match exec_until_line(
             self.api,
             &pod,
-            &LOADER,
+            &SCRIPT_LOADER_ARGV,
             script.as_bytes(),
-            probe::END,
-            READ_LIMIT,
-            MAX_OUTPUT,
+            probe::SAMPLE_END_LINE,
+            READ_FILES_TIMEOUT,
+            MAX_OUTPUT_BYTES,
         )
         .await
         {
-            ExecEnd::Complete { stdout }
-            | ExecEnd::Exited {
+            ExecOutcome::OutputComplete { stdout }
+            | ExecOutcome::Exited {
                 code: 0, stdout, ..
-            } => probe::read(&stdout, asked).files,
-            ExecEnd::Exited { code, stderr, .. } => {
-                let said = String::from_utf8_lossy(&stderr);
+            } => probe::parse_sample(&stdout, requested_at).files,
+            ExecOutcome::Exited { code, stderr, .. } => {
+                let stderr_text = String::from_utf8_lossy(&stderr);
                 Fact::Unknown(Why::Failed(format!(
                     "reading the files ended with exit code {code}: {}",
-                    said.trim()
+                    stderr_text.trim()
                 )))
             }
-            ExecEnd::Refused(why) | ExecEnd::Lost(why) => Fact::Unknown(why),
+            ExecOutcome::NotRun(why) | ExecOutcome::MayHaveRun(why) => Fact::Unknown(why),
         }
     }
 
-    async fn log(&self, pod: Pod) -> Fact<String> {
+    async fn read_log(&self, pod: Pod) -> Fact<String> {
         let pod = PodRef {
             namespace: self.namespace.to_owned(),
             name: pod.name,
-            container: CONTAINER.to_owned(),
+            container: HELPER_CONTAINER.to_owned(),
         };
-        log_end(self.api, &pod, LogPart::Latest, LOG_LINES).await
+        read_log_tail(self.api, &pod, LogPart::Latest, LOG_LINES).await
     }
 
-    /// Deletes the Job with this uid, and waits until it and its pod are gone. `false`: that is not confirmed.
-    async fn remove(&self, made: &CreatedJob) -> bool {
+    /// Deletes the Job with this uid, and waits until it and its pod are gone. Returns whether that
+    /// was confirmed.
+    async fn remove_and_wait(&self, created_job: &CreatedJob) -> bool {
         let work = async {
-            let mut deleted = false;
+            let mut is_deleted = false;
             loop {
-                if !deleted {
-                    match delete(
+                if !is_deleted {
+                    match delete_object(
                         self.api,
-                        Resource::Jobs,
+                        ResourceKind::Jobs,
                         self.namespace,
-                        &made.job,
-                        &made.uid,
+                        &created_job.name,
+                        &created_job.uid,
                         false,
                     )
                     .await
                     {
-                        Ok(()) | Err(Denied::Gone) => deleted = true,
+                        Ok(()) | Err(ChangeFailure::NotFound) => is_deleted = true,
                         // It ends only at its own deadline.
-                        Err(Denied::Forbidden(_) | Denied::Refused(_)) => return false,
+                        Err(ChangeFailure::Forbidden(_) | ChangeFailure::Rejected(_)) => {
+                            return false;
+                        }
                         Err(_) => {}
                     }
                 }
-                if deleted {
-                    match self.pod_of(made).await {
+                if is_deleted {
+                    match self.find_job_pod(created_job).await {
                         Ok(None) => return true,
                         // The user has no permission any more.
                         Err(failure)
@@ -620,21 +700,22 @@ impl<'a> Helpers<'a> {
                         Ok(Some(_)) | Err(_) => {}
                     }
                 }
-                sleep(self.check).await;
+                sleep(self.check_interval).await;
             }
         };
-        let gone = timeout(GONE_LIMIT, work).await.unwrap_or(false);
-        if gone {
-            self.alive.borrow_mut().remove(&made.job);
+
+        let is_gone = timeout(DELETION_TIMEOUT, work).await.unwrap_or(false);
+        if is_gone {
+            self.pending_jobs.borrow_mut().remove(&created_job.name);
         }
-        gone
+        is_gone
     }
 }
 
-fn unread(failure: Failure) -> Why {
+fn why_from_failure(failure: Failure) -> Why {
     Why::Failed(failure.message)
 }
 
-fn uid(object: &Value) -> Option<&str> {
+fn object_uid(object: &Value) -> Option<&str> {
     object["metadata"]["uid"].as_str()
 }

@@ -1,124 +1,144 @@
-//! Scripts in the containers of servers. Each one ends with a line that confirms its completion.
+//! Runs scripts in the containers of servers. Each script ends with a line that confirms its
+//! completion.
 
 use std::time::Duration;
 
-use crate::api::exec::{ExecEnd, exec_until};
-use crate::api::script::{CLIENT, LOADER, append, assignments};
-use crate::api::writes::Denied;
+use crate::api::exec::{ExecOutcome, exec_until_line};
+use crate::api::script::{
+    CLIENT_SHELL_FUNCTIONS, SCRIPT_LOADER_ARGV, append_minified, shell_assignments,
+};
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::Why;
 
-/// Functions that all scripts here share.
-const COMMON: &str = include_str!("common.sh");
+/// Shell functions that all scripts in containers share.
+const COMMON_SHELL_FUNCTIONS: &str = include_str!("common.sh");
 
-/// The last line of the output of every script here, which has it as `$done`.
-pub(super) const DONE: &str = "kubectl-mariadb: done";
-const MAX_OUTPUT: usize = 1 << 20;
+/// The line with which every script confirms its completion. Scripts have it as `$done`.
+pub(super) const DONE_LINE: &str = "kubectl-mariadb: done";
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
 /// How many lines of the error output of a failed script are shown.
-const LINES: usize = 3;
+const STDERR_LINES_IN_ERROR: usize = 3;
 
 /// Why the completion of a script is not confirmed.
-pub(super) enum Broken {
+pub(super) enum PodScriptError {
     Failed {
         code: i32,
-        said: String,
+        stderr_tail: String,
     },
-    NeverRan(Why),
-    /// It is unknown how far it came, and it may still run.
-    Lost(Why),
+    NotRun(Why),
+    /// The connection was lost: it is unknown how far the script got, and it may still run.
+    MayHaveRun(Why),
 }
 
-impl Broken {
-    /// The failure of `what`, for a script that can be repeated without harm.
-    pub(super) fn denied(self, what: &str) -> Denied {
+impl PodScriptError {
+    /// Converts the error of an idempotent script. `action` names the script in the message.
+    pub(super) fn into_change_failure(self, action: &str) -> ChangeFailure {
         match self {
-            Self::Failed { code, said } => {
-                Denied::Refused(format!("{what} ended with exit code {code}: {said}"))
-            }
-            Self::NeverRan(why) => Denied::Lost(format!("it did not run: {why}")),
-            Self::Lost(why) => Denied::Lost(why.to_string()),
+            Self::Failed { code, stderr_tail } => ChangeFailure::Rejected(format!(
+                "{action} ended with exit code {code}: {stderr_tail}"
+            )),
+            Self::NotRun(why) => ChangeFailure::OutcomeUnknown(format!("it did not run: {why}")),
+            Self::MayHaveRun(why) => ChangeFailure::OutcomeUnknown(why.to_string()),
         }
     }
 
-    pub(super) fn why(self, pod: &str) -> Why {
+    pub(super) fn into_why(self, pod: &str) -> Why {
         Why::Failed(match self {
-            Self::Failed { code, said } => format!("{pod}: {said} (exit code {code})"),
-            Self::NeverRan(why) | Self::Lost(why) => format!("{pod}: {why}"),
+            Self::Failed { code, stderr_tail } => {
+                format!("{pod}: {stderr_tail} (exit code {code})")
+            }
+            Self::NotRun(why) | Self::MayHaveRun(why) => format!("{pod}: {why}"),
         })
     }
 }
 
-/// The assignments of variables, which precede a script.
-pub(super) fn settings(own: &[(&str, &str)]) -> String {
-    assignments(&[own, &[("done", DONE)]].concat())
+/// The variable assignments that precede a script, including `$done`.
+pub(super) fn script_variables(variables: &[(&str, &str)]) -> String {
+    shell_assignments(&[variables, &[("done", DONE_LINE)]].concat())
 }
 
-/// A script that finds the server of a container as its own account, with more `functions`, and ends with `call`.
-pub(super) fn script(api: &Api, own: &[(&str, &str)], functions: &[&str], call: &str) -> String {
-    let given = api.password().map(Password::reveal).unwrap_or_default();
-    plain_script(
-        &[&[("given", given), ("given_user", "")], own].concat(),
-        &[&[CLIENT], functions].concat(),
+/// Builds a script that can send SQL to the server of its container. It defines `variables` and
+/// `functions`, and ends with `call`.
+pub(super) fn build_sql_script(
+    api: &Api,
+    variables: &[(&str, &str)],
+    functions: &[&str],
+    call: &str,
+) -> String {
+    let password = api.password().map(Password::reveal).unwrap_or_default();
+    build_plain_script(
+        &[&[("given", password), ("given_user", "")], variables].concat(),
+        &[&[CLIENT_SHELL_FUNCTIONS], functions].concat(),
         call,
     )
 }
 
-/// A script that sends no SQL.
-pub(super) fn plain_script(own: &[(&str, &str)], functions: &[&str], call: &str) -> String {
-    let mut script = settings(own);
-    for functions in [&[COMMON], functions].concat() {
-        append(&mut script, functions);
+/// Builds a script that sends no SQL. It defines `variables` and `functions`, and ends with `call`.
+pub(super) fn build_plain_script(
+    variables: &[(&str, &str)],
+    functions: &[&str],
+    call: &str,
+) -> String {
+    let mut script = script_variables(variables);
+    for functions in [&[COMMON_SHELL_FUNCTIONS], functions].concat() {
+        append_minified(&mut script, functions);
     }
     script.push_str(call);
     script.push_str("\n--go\n");
     script
 }
 
-/// The output of a script as text.
-///
-/// # Errors
-/// Why it did not finish.
-pub(super) async fn printed(
+/// Runs a script, and returns its stdout as text.
+pub(super) async fn run_script_for_text(
     api: &Api,
     pod: &PodRef,
     script: &str,
     limit: Duration,
 ) -> Result<String, Why> {
-    let ended = run(api, pod, script.as_bytes(), limit)
+    let stdout = run_script(api, pod, script.as_bytes(), limit)
         .await
-        .map_err(|broken| broken.why(&pod.name))?;
-    Ok(String::from_utf8_lossy(&ended).into_owned())
+        .map_err(|error| error.into_why(&pod.name))?;
+    Ok(String::from_utf8_lossy(&stdout).into_owned())
 }
 
-/// Runs a script that begins with its variables, and returns its output.
-///
-/// # Errors
-/// [`Broken`].
-pub(super) async fn run(
+/// Runs a script that was built by [`build_sql_script`] or [`build_plain_script`], and returns its
+/// stdout.
+pub(super) async fn run_script(
     api: &Api,
     pod: &PodRef,
     script: &[u8],
     limit: Duration,
-) -> Result<Vec<u8>, Broken> {
-    match exec_until(api, pod, &LOADER, script, DONE, limit, MAX_OUTPUT).await {
-        ExecEnd::Complete { stdout }
-        | ExecEnd::Exited {
+) -> Result<Vec<u8>, PodScriptError> {
+    match exec_until_line(
+        api,
+        pod,
+        &SCRIPT_LOADER_ARGV,
+        script,
+        DONE_LINE,
+        limit,
+        MAX_OUTPUT_BYTES,
+    )
+    .await
+    {
+        ExecOutcome::OutputComplete { stdout }
+        | ExecOutcome::Exited {
             code: 0, stdout, ..
         } => Ok(stdout),
-        ExecEnd::Exited { code, stderr, .. } => {
-            let said = String::from_utf8_lossy(&stderr);
+        ExecOutcome::Exited { code, stderr, .. } => {
+            let stderr_text = String::from_utf8_lossy(&stderr);
             // While a server sends a copy, it prints lines with a single dot.
-            let lines: Vec<&str> = said
+            let lines: Vec<&str> = stderr_text
                 .lines()
                 .map(str::trim)
                 .filter(|line| !matches!(*line, "" | "."))
                 .collect();
-            Err(Broken::Failed {
+            Err(PodScriptError::Failed {
                 code,
-                said: lines[lines.len().saturating_sub(LINES)..].join("; "),
+                stderr_tail: lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..].join("; "),
             })
         }
-        ExecEnd::Refused(why) => Err(Broken::NeverRan(why)),
-        ExecEnd::Lost(why) => Err(Broken::Lost(why)),
+        ExecOutcome::NotRun(why) => Err(PodScriptError::NotRun(why)),
+        ExecOutcome::MayHaveRun(why) => Err(PodScriptError::MayHaveRun(why)),
     }
 }

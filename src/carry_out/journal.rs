@@ -7,95 +7,95 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::api::objects::list_config_maps;
-use crate::api::writes::{Denied, Resource, create, merge, read};
-use crate::decide::operation::journal::{Holder, Journal, Operation, Outcome, Past};
-use crate::decide::operation::stopped::Stopped;
-use crate::decide::operation::task;
-use crate::failure::{Failure, Kind};
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object,
+};
+use crate::decide::operation::lifecycle::journal::{
+    FinishedOperation, Journal, LockHolder, Operation, Outcome,
+};
+use crate::decide::operation::lifecycle::task;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::failure::{Failure, FailureKind};
 use crate::model::backup::LastBackup;
+use crate::model::journal_summary::JOURNAL_LABEL as LABEL;
 use crate::model::names::Target;
-use crate::model::undertaking::JOURNAL_LABEL as LABEL;
 use crate::process::Clock;
 
-const PARTS: [&str; 3] = ["current", "stopped", "history"];
+const PART_KEYS: [&str; 3] = ["current", "stopped", "history"];
 /// The format that this version writes, and the newest that it reads. Journals without the key
 /// `format` are of format 1 or 2: the second only has more kinds of operations. Fields with a
 /// default do not change the format; a change that an older version would misread does.
-const FORMAT: u32 = 2;
-/// The key of an operation that `--give-up` ended.
-pub const GIVEN_UP: &str = "givenUp";
-const PAUSE: Duration = Duration::from_millis(100);
+const FORMAT_VERSION: u32 = 2;
+/// The ConfigMap key that keeps an operation that `--give-up` ended.
+pub const GIVEN_UP_KEY: &str = "givenUp";
+const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The name of the journal of a StatefulSet.
+/// The name of the ConfigMap that holds the journal of a StatefulSet.
 #[must_use]
-pub fn name(set: &str) -> String {
+pub fn journal_name(set: &str) -> String {
     format!("kubectl-mariadb.{set}")
 }
 
-/// A journal as it was read, with everything that a write requires.
-pub struct Held<'a> {
+/// The journal of a cluster as it was last read, with everything that a compare-and-swap write
+/// requires.
+pub struct JournalHandle<'a> {
     api: &'a Api,
     target: &'a Target,
     clock: Clock,
-    holder: Holder,
-    patience: Duration,
-    /// `None`: there is no ConfigMap yet.
-    version: Option<String>,
+    holder: LockHolder,
+    retry_timeout: Duration,
+    /// The `resourceVersion` of the ConfigMap; `None` if it does not exist yet.
+    resource_version: Option<String>,
     pub journal: Journal,
     /// The operation before the last write, which may have ended it.
-    previous: Option<Operation>,
-    written: (Instant, jiff::Timestamp),
+    previous_operation: Option<Operation>,
+    last_written_at: (Instant, jiff::Timestamp),
 }
 
 /// Why the journal was not written.
 #[derive(Debug)]
-pub enum Unwritten {
-    /// Another client holds it, or has written it.
-    TakenOver(Option<Holder>),
+pub enum JournalWriteError {
+    /// Another client holds the journal, or has written it.
+    TakenOver(Option<LockHolder>),
     Failed(Failure),
 }
 
-impl<'a> Held<'a> {
-    /// Reads the journal of a cluster. It is empty if there is none.
-    ///
-    /// # Errors
-    /// It cannot be read, or is not understood.
+impl<'a> JournalHandle<'a> {
+    /// Reads the journal of a cluster, which is empty if there is none. Fails if it cannot be read
+    /// or parsed.
     pub async fn read(
         api: &'a Api,
         target: &'a Target,
-        holder: Holder,
+        holder: LockHolder,
         clock: Clock,
-        patience: Duration,
+        retry_timeout: Duration,
     ) -> Result<Self, Failure> {
-        let (version, journal) = load(api, target)
+        let (resource_version, journal) = load_journal(api, target)
             .await
-            .map_err(|denied| failure(denied, target))?;
+            .map_err(|cause| journal_failure(cause, target))?;
         Ok(Self {
             api,
             target,
             clock,
             holder,
-            patience,
-            version,
+            retry_timeout,
+            resource_version,
             journal,
-            previous: None,
-            written: (Instant::now(), clock.now()),
+            previous_operation: None,
+            last_written_at: (Instant::now(), clock.now()),
         })
     }
 
-    /// Reads it again.
-    ///
-    /// # Errors
-    /// It cannot be read.
+    /// Reads the journal again.
     pub async fn refresh(&mut self) -> Result<(), Failure> {
-        (self.version, self.journal) = load(self.api, self.target)
+        (self.resource_version, self.journal) = load_journal(self.api, self.target)
             .await
-            .map_err(|denied| failure(denied, self.target))?;
+            .map_err(|cause| journal_failure(cause, self.target))?;
         Ok(())
     }
 
     #[must_use]
-    pub const fn holder(&self) -> &Holder {
+    pub const fn holder(&self) -> &LockHolder {
         &self.holder
     }
 
@@ -104,181 +104,217 @@ impl<'a> Held<'a> {
         self.clock.now()
     }
 
-    /// The time since this program last wrote the journal, by the clock that stops while the machine sleeps, or by the one that does not:
-    /// the longer time counts.
+    /// The time since this program last wrote the journal: the longer of the monotonic time, which
+    /// stops while the machine sleeps, and the wall-clock time.
     #[must_use]
-    pub fn age(&self) -> Duration {
-        let wall = self.clock.now().duration_since(self.written.1);
-        self.written
+    pub fn time_since_write(&self) -> Duration {
+        let wall_clock_age = self.clock.now().duration_since(self.last_written_at.1);
+        self.last_written_at
             .0
             .elapsed()
-            .max(Duration::try_from(wall).unwrap_or_default())
+            .max(Duration::try_from(wall_clock_age).unwrap_or_default())
     }
 
-    /// Writes the journal as `change` makes it, if no other client has written it since. The only change that others may make, a request to
-    /// stop, is kept.
-    ///
-    /// # Errors
-    /// [`Unwritten`].
-    pub async fn write(&mut self, change: impl Fn(&mut Journal)) -> Result<(), Unwritten> {
-        let (began, now) = (Instant::now(), self.clock.now());
-        self.previous.clone_from(&self.journal.current);
+    /// Applies `change` and writes the journal, if no other client has written it since. The only
+    /// change that others may make, a request to stop, is kept.
+    pub async fn write(&mut self, change: impl Fn(&mut Journal)) -> Result<(), JournalWriteError> {
+        let started_at = Instant::now();
+        let now = self.clock.now();
+        self.previous_operation.clone_from(&self.journal.current);
+
         loop {
-            // The same value in every attempt, so that a write whose response was lost is recognized.
+            // The same value in every attempt, so that a write whose response was lost is
+            // recognized.
             let mut next = self.journal.clone();
             change(&mut next);
             if let Some(operation) = &mut next.current {
-                operation.beat += 1;
-                operation.renewed = now;
+                operation.heartbeat += 1;
+                operation.renewed_at = now;
             }
-            let denied = match self.send(&next).await {
+
+            let cause = match self.store(&next).await {
                 Ok(stored) => {
-                    self.took(&stored, next);
+                    self.record_write(&stored, next);
                     return Ok(());
                 }
-                Err(denied) => denied,
+                Err(cause) => cause,
             };
-            if matches!(denied, Denied::Forbidden(_) | Denied::Refused(_)) {
-                return Err(Unwritten::Failed(failure(denied, self.target)));
+            if matches!(
+                cause,
+                ChangeFailure::Forbidden(_) | ChangeFailure::Rejected(_)
+            ) {
+                return Err(JournalWriteError::Failed(journal_failure(
+                    cause,
+                    self.target,
+                )));
             }
-            match load(self.api, self.target).await {
+
+            match load_journal(self.api, self.target).await {
                 // The response was lost, but the journal was written.
-                Ok((version, found)) if found == next => {
-                    (self.version, self.journal) = (version, found);
-                    self.written = (Instant::now(), self.clock.now());
+                Ok((resource_version, found)) if found == next => {
+                    (self.resource_version, self.journal) = (resource_version, found);
+                    self.last_written_at = (Instant::now(), self.clock.now());
                     return Ok(());
                 }
-                Ok((version, found)) if self.is_ours(&found) => {
-                    (self.version, self.journal) = (version, found);
+                Ok((resource_version, found)) if self.is_ours(&found) => {
+                    (self.resource_version, self.journal) = (resource_version, found);
                 }
                 Ok((_, found)) => {
-                    return Err(Unwritten::TakenOver(
+                    return Err(JournalWriteError::TakenOver(
                         found.current.and_then(|operation| operation.holder),
                     ));
                 }
-                Err(denied @ (Denied::Forbidden(_) | Denied::Refused(_))) => {
-                    return Err(Unwritten::Failed(failure(denied, self.target)));
+                Err(cause @ (ChangeFailure::Forbidden(_) | ChangeFailure::Rejected(_))) => {
+                    return Err(JournalWriteError::Failed(journal_failure(
+                        cause,
+                        self.target,
+                    )));
                 }
-                Err(denied) if began.elapsed() > self.patience => {
-                    return Err(Unwritten::Failed(failure(denied, self.target)));
+                Err(cause) if started_at.elapsed() > self.retry_timeout => {
+                    return Err(JournalWriteError::Failed(journal_failure(
+                        cause,
+                        self.target,
+                    )));
                 }
                 Err(_) => {}
             }
-            if began.elapsed() > self.patience {
-                return Err(Unwritten::Failed(failure(denied, self.target)));
+
+            if started_at.elapsed() > self.retry_timeout {
+                return Err(JournalWriteError::Failed(journal_failure(
+                    cause,
+                    self.target,
+                )));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(WRITE_RETRY_DELAY).await;
         }
     }
 
-    /// Moves the operation to the history.
-    ///
-    /// # Errors
-    /// [`Unwritten`].
-    pub async fn end(&mut self, outcome: Outcome) -> Result<(), Unwritten> {
-        let (who, now) = (self.holder.who.clone(), self.now());
-        self.write(|journal| journal.end(outcome, &who, now)).await
+    /// Ends the current operation, and moves it to the history.
+    pub async fn end_operation(&mut self, outcome: Outcome) -> Result<(), JournalWriteError> {
+        let who = self.holder.user_at_host.clone();
+        let now = self.now();
+        self.write(|journal| journal.end_operation(outcome, &who, now))
+            .await
     }
 
-    /// Ends an operation that yields, when there is nothing to resume. If this write fails, the next operation takes its place.
-    pub async fn drop_if_yielding(&mut self) {
+    /// Ends the current operation if it is of a kind that yields to others, so that nothing is left
+    /// to resume. If this write fails, the next operation takes its place.
+    pub async fn abort_if_yielding(&mut self) {
         if self
             .journal
             .current
             .as_ref()
-            .is_some_and(|operation| operation.goal.yields())
+            .is_some_and(|operation| operation.goal.is_preemptible())
         {
-            self.end(Outcome::Aborted).await.ok();
+            self.end_operation(Outcome::Aborted).await.ok();
         }
     }
 
     /// The current operation, or the one that this program has just ended.
     #[must_use]
-    pub fn operation(&self) -> Option<&Operation> {
-        self.journal.current.as_ref().or(self.previous.as_ref())
+    pub fn current_or_last_operation(&self) -> Option<&Operation> {
+        self.journal
+            .current
+            .as_ref()
+            .or(self.previous_operation.as_ref())
     }
 
-    /// Asks the holder of the operation to stop after the current step. The heartbeat is not changed.
-    ///
-    /// # Errors
-    /// [`Unwritten::TakenOver`]: no client holds it any more.
-    pub async fn ask_to_stop(&mut self) -> Result<(), Unwritten> {
-        let began = Instant::now();
+    /// Asks the holder of the operation to stop after the current step, without changing the
+    /// heartbeat. Fails with [`JournalWriteError::TakenOver`] if no client holds the operation any
+    /// more.
+    pub async fn request_stop(&mut self) -> Result<(), JournalWriteError> {
+        let started_at = Instant::now();
         loop {
             let mut next = self.journal.clone();
             match &mut next.current {
-                Some(operation) if operation.holder.is_some() => operation.stop_asked = true,
-                _ => return Err(Unwritten::TakenOver(None)),
+                Some(operation) if operation.holder.is_some() => operation.is_stop_requested = true,
+                _ => return Err(JournalWriteError::TakenOver(None)),
             }
-            match self.send(&next).await {
+
+            match self.store(&next).await {
                 Ok(_) => return Ok(()),
-                Err(denied) if began.elapsed() > self.patience => {
-                    return Err(Unwritten::Failed(failure(denied, self.target)));
+                Err(cause) if started_at.elapsed() > self.retry_timeout => {
+                    return Err(JournalWriteError::Failed(journal_failure(
+                        cause,
+                        self.target,
+                    )));
                 }
-                Err(denied @ (Denied::Forbidden(_) | Denied::Refused(_))) => {
-                    return Err(Unwritten::Failed(failure(denied, self.target)));
+                Err(cause @ (ChangeFailure::Forbidden(_) | ChangeFailure::Rejected(_))) => {
+                    return Err(JournalWriteError::Failed(journal_failure(
+                        cause,
+                        self.target,
+                    )));
                 }
-                Err(_) => self.refresh().await.map_err(Unwritten::Failed)?,
+                Err(_) => self.refresh().await.map_err(JournalWriteError::Failed)?,
             }
         }
     }
 
-    /// Whether this program may still write the journal that was found: no other client has begun, taken over or continued an operation.
+    /// Whether this program may still write the journal that was found: no other client has begun,
+    /// taken over or continued an operation.
     fn is_ours(&self, found: &Journal) -> bool {
         match (&self.journal.current, &found.current) {
             (None, None) => self.journal.history == found.history,
             (Some(own), Some(found)) => {
-                own.holder == found.holder && own.beat == found.beat && own.started == found.started
+                own.holder == found.holder
+                    && own.heartbeat == found.heartbeat
+                    && own.started_at == found.started_at
             }
             _ => false,
         }
     }
 
-    fn took(&mut self, stored: &Value, journal: Journal) {
-        self.version = stored["metadata"]["resourceVersion"]
+    fn record_write(&mut self, stored: &Value, journal: Journal) {
+        self.resource_version = stored["metadata"]["resourceVersion"]
             .as_str()
             .map(str::to_owned);
         self.journal = journal;
-        self.written = (Instant::now(), self.clock.now());
+        self.last_written_at = (Instant::now(), self.clock.now());
     }
 
-    async fn send(&self, journal: &Journal) -> Result<Value, Denied> {
-        let (namespace, name) = (self.target.namespace.as_str(), name(&self.target.name));
+    async fn store(&self, journal: &Journal) -> Result<Value, ChangeFailure> {
+        let namespace = self.target.namespace.as_str();
+        let name = journal_name(&self.target.name);
         let text = |value: Result<String, serde_json::Error>| {
-            value.map_err(|problem| Denied::Refused(problem.to_string()))
+            value.map_err(|problem| ChangeFailure::Rejected(problem.to_string()))
         };
-        let part =
-            |present: bool, value: Result<String, serde_json::Error>| -> Result<Value, Denied> {
-                Ok(if present {
-                    json!(text(value)?)
-                } else {
-                    Value::Null
-                })
-            };
-        let current =
-            serde_json::to_value(&journal.current).map(|current| task::stored(current).to_string());
+        let part_or_null = |present: bool,
+                            value: Result<String, serde_json::Error>|
+         -> Result<Value, ChangeFailure> {
+            Ok(if present {
+                json!(text(value)?)
+            } else {
+                Value::Null
+            })
+        };
+
+        let current = serde_json::to_value(&journal.current)
+            .map(|current| task::to_stored_form(current).to_string());
         let mut data = json!({
-            "format": FORMAT.to_string(),
+            "format": FORMAT_VERSION.to_string(),
             "setUid": journal.set_uid,
-            "current": part(journal.current.is_some(), current)?,
-            "stopped": part(journal.stopped.is_some(), serde_json::to_string(&journal.stopped))?,
-            "history": part(!journal.history.is_empty(), serde_json::to_string(&journal.history))?,
-            "primary": journal.primary.map(|ordinal| ordinal.0.to_string()),
+            "current": part_or_null(journal.current.is_some(), current)?,
+            "stopped": part_or_null(journal.stop_record.is_some(), serde_json::to_string(&journal.stop_record))?,
+            "history": part_or_null(!journal.history.is_empty(), serde_json::to_string(&journal.history))?,
+            "primary": journal.last_promoted.map(|ordinal| ordinal.0.to_string()),
         });
-        match &self.version {
-            Some(version) => {
-                let patch = json!({"metadata": {"resourceVersion": version}, "data": data});
-                merge(self.api, Resource::ConfigMaps, namespace, &name, &patch).await
+
+        match &self.resource_version {
+            Some(resource_version) => {
+                let patch =
+                    json!({"metadata": {"resourceVersion": resource_version}, "data": data});
+                apply_merge_patch(self.api, ResourceKind::ConfigMaps, namespace, &name, &patch)
+                    .await
             }
             None => {
                 if let Some(data) = data.as_object_mut() {
                     data.retain(|_, value| !value.is_null());
                 }
-                create(
+                create_object(
                     self.api,
-                    Resource::ConfigMaps,
+                    ResourceKind::ConfigMaps,
                     namespace,
-                    &empty(self.target, &data),
+                    &new_config_map(self.target, &data),
                     false,
                 )
                 .await
@@ -287,90 +323,97 @@ impl<'a> Held<'a> {
     }
 }
 
-/// Records the last backup of a cluster, for `status`. It does not depend on the rest of the journal.
-///
-/// # Errors
-/// [`Denied`].
+/// Records the last backup of a cluster, for `status`. This does not depend on the rest of the
+/// journal.
 pub async fn record_backup(
     api: &Api,
     target: &Target,
     set_uid: &str,
     backup: &LastBackup,
-) -> Result<(), Denied> {
-    let (name, text) = (name(&target.name), json!(backup).to_string());
+) -> Result<(), ChangeFailure> {
+    let name = journal_name(&target.name);
+    let text = json!(backup).to_string();
     let patch = json!({"data": {"backup": text}});
-    let merged = merge(api, Resource::ConfigMaps, &target.namespace, &name, &patch).await;
-    if !matches!(merged, Err(Denied::Gone)) {
+    let merged = apply_merge_patch(
+        api,
+        ResourceKind::ConfigMaps,
+        &target.namespace,
+        &name,
+        &patch,
+    )
+    .await;
+    if !matches!(merged, Err(ChangeFailure::NotFound)) {
         return merged.map(drop);
     }
-    let data = json!({"format": FORMAT.to_string(), "setUid": set_uid, "backup": text});
-    create(
+
+    let data = json!({"format": FORMAT_VERSION.to_string(), "setUid": set_uid, "backup": text});
+    create_object(
         api,
-        Resource::ConfigMaps,
+        ResourceKind::ConfigMaps,
         &target.namespace,
-        &empty(target, &data),
+        &new_config_map(target, &data),
         false,
     )
     .await
     .map(drop)
 }
 
-/// The ConfigMap of a cluster that has none yet.
-fn empty(target: &Target, data: &Value) -> Value {
+/// Builds the journal ConfigMap for a cluster that has none yet.
+fn new_config_map(target: &Target, data: &Value) -> Value {
     let labels = json!({LABEL.0: LABEL.1, "kubectl-mariadb/set": target.name});
-    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name(&target.name), "labels": labels}, "data": data})
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": journal_name(&target.name), "labels": labels}, "data": data})
 }
 
 /// The stored journal, whether it can be parsed or not.
 pub struct StoredJournal {
-    map: Value,
+    config_map: Value,
     pub journal: Result<Journal, String>,
 }
 
 impl StoredJournal {
-    /// `None`: there is none.
-    ///
-    /// # Errors
-    /// It cannot be read.
+    /// Reads the stored journal of a cluster; `None` if there is none.
     pub async fn read(api: &Api, target: &Target) -> Result<Option<Self>, Failure> {
-        match read(
+        match read_object(
             api,
-            Resource::ConfigMaps,
+            ResourceKind::ConfigMaps,
             &target.namespace,
-            &name(&target.name),
+            &journal_name(&target.name),
         )
         .await
         {
-            Ok(map) => Ok(Some(Self {
-                journal: parse(&map),
-                map,
+            Ok(config_map) => Ok(Some(Self {
+                journal: parse_journal(&config_map),
+                config_map,
             })),
-            Err(Denied::Gone) => Ok(None),
-            Err(denied) => Err(failure(denied, target)),
+            Err(ChangeFailure::NotFound) => Ok(None),
+            Err(cause) => Err(journal_failure(cause, target)),
         }
     }
 
     /// Whether there is an operation that keeps others from beginning.
     #[must_use]
-    pub fn locks(&self) -> bool {
+    pub fn is_locked(&self) -> bool {
         self.journal
             .as_ref()
             .map_or(true, |journal| journal.current.is_some())
     }
 
-    /// The holder, as far as it can be read. `None`: no client carries the operation out.
+    /// The holder of the operation: `None` if there is none, `Some(None)` if the journal has an
+    /// operation but cannot be parsed.
     #[must_use]
-    pub fn holder(&self) -> Option<Option<&Holder>> {
+    pub fn holder(&self) -> Option<Option<&LockHolder>> {
         match &self.journal {
             Ok(journal) => journal.current.as_ref()?.holder.as_ref().map(Some),
-            Err(_) => self.map["data"]["current"].is_string().then_some(None),
+            Err(_) => self.config_map["data"]["current"]
+                .is_string()
+                .then_some(None),
         }
     }
 
-    /// Whether the operation was not written between the two.
+    /// Whether the stored operation is the same as in an earlier read.
     #[must_use]
-    pub fn is_as(&self, earlier: &Self) -> bool {
-        self.map["data"]["current"] == earlier.map["data"]["current"]
+    pub fn has_same_operation_as(&self, earlier: &Self) -> bool {
+        self.config_map["data"]["current"] == earlier.config_map["data"]["current"]
     }
 
     /// Removes the lock. The text of the operation is kept in the same ConfigMap, unchanged.
@@ -384,139 +427,159 @@ impl StoredJournal {
         by: &str,
         at: jiff::Timestamp,
     ) -> Result<(), Failure> {
-        let name = name(&target.name);
-        let mut data = json!({"current": null, GIVEN_UP: self.map["data"]["current"]});
+        let name = journal_name(&target.name);
+        let mut data = json!({"current": null, GIVEN_UP_KEY: self.config_map["data"]["current"]});
         if let Ok(journal) = &self.journal {
             let mut journal = journal.clone();
             journal.give_up(by, at);
             data["history"] = json!(json!(journal.history).to_string());
-            if journal.stopped.is_none() {
+            if journal.stop_record.is_none() {
                 data["stopped"] = Value::Null;
             }
         } else {
-            // A newer format, and other parts that cannot be parsed, would also prevent every command.
-            data["format"] = json!(FORMAT.to_string());
-            let history = part::<Vec<Past>>(&self.map["data"], "history");
-            let stopped = part::<Stopped>(&self.map["data"], "stopped");
-            for (key, broken) in [("history", history.is_err()), ("stopped", stopped.is_err())] {
-                if broken {
+            // A newer format, and other parts that cannot be parsed, would also prevent every
+            // command.
+            data["format"] = json!(FORMAT_VERSION.to_string());
+            let history = parse_part::<Vec<FinishedOperation>>(&self.config_map["data"], "history");
+            let stopped = parse_part::<ClusterStopRecord>(&self.config_map["data"], "stopped");
+            for (key, is_broken) in [("history", history.is_err()), ("stopped", stopped.is_err())] {
+                if is_broken {
                     data[key] = Value::Null;
-                    data[format!("{GIVEN_UP}.{key}")] = self.map["data"][key].clone();
+                    data[format!("{GIVEN_UP_KEY}.{key}")] = self.config_map["data"][key].clone();
                 }
             }
         }
-        let patch = json!({"metadata": {"resourceVersion": self.map["metadata"]["resourceVersion"]}, "data": data});
-        merge(api, Resource::ConfigMaps, &target.namespace, &name, &patch)
-            .await
-            .map(drop)
-            .map_err(|denied| failure(denied, target))
+
+        let patch = json!({"metadata": {"resourceVersion": self.config_map["metadata"]["resourceVersion"]}, "data": data});
+        apply_merge_patch(
+            api,
+            ResourceKind::ConfigMaps,
+            &target.namespace,
+            &name,
+            &patch,
+        )
+        .await
+        .map(drop)
+        .map_err(|cause| journal_failure(cause, target))
     }
 }
 
-async fn load(api: &Api, target: &Target) -> Result<(Option<String>, Journal), Denied> {
-    match read(
+async fn load_journal(
+    api: &Api,
+    target: &Target,
+) -> Result<(Option<String>, Journal), ChangeFailure> {
+    match read_object(
         api,
-        Resource::ConfigMaps,
+        ResourceKind::ConfigMaps,
         &target.namespace,
-        &name(&target.name),
+        &journal_name(&target.name),
     )
     .await
     {
-        Ok(map) => {
-            let version = map["metadata"]["resourceVersion"]
+        Ok(config_map) => {
+            let resource_version = config_map["metadata"]["resourceVersion"]
                 .as_str()
                 .map(str::to_owned);
-            Ok((version, parse(&map).map_err(Denied::Refused)?))
+            Ok((
+                resource_version,
+                parse_journal(&config_map).map_err(ChangeFailure::Rejected)?,
+            ))
         }
-        Err(Denied::Gone) => Ok((None, Journal::default())),
-        Err(denied) => Err(denied),
+        Err(ChangeFailure::NotFound) => Ok((None, Journal::default())),
+        Err(cause) => Err(cause),
     }
 }
 
-/// The journal in a ConfigMap.
-///
-/// # Errors
-/// Which part cannot be parsed, as one sentence.
-pub fn parse(map: &Value) -> Result<Journal, String> {
-    let data = &map["data"];
-    if let Some(format) = data["format"]
-        .as_str()
-        .filter(|format| !format.parse().is_ok_and(|format: u32| format <= FORMAT))
-    {
+/// Parses the journal in a ConfigMap. The error says, in one sentence, which part cannot be parsed.
+pub fn parse_journal(config_map: &Value) -> Result<Journal, String> {
+    let data = &config_map["data"];
+    if let Some(format) = data["format"].as_str().filter(|format| {
+        !format
+            .parse()
+            .is_ok_and(|format: u32| format <= FORMAT_VERSION)
+    }) {
         return Err(format!(
-            "it has format {format}, and this version reads formats up to {FORMAT}: upgrade kubectl mariadb"
+            "it has format {format}, and this version reads formats up to {FORMAT_VERSION}: upgrade kubectl mariadb"
         ));
     }
 
-    let [current, stopped, history] = PARTS;
+    let [current, stopped, history] = PART_KEYS;
     Ok(Journal {
         set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),
-        current: part(data, current)?.map(operation).transpose()?,
-        stopped: part(data, stopped)?,
-        history: part(data, history)?.unwrap_or_default(),
+        current: parse_part(data, current)?
+            .map(parse_operation)
+            .transpose()?,
+        stop_record: parse_part(data, stopped)?,
+        history: parse_part(data, history)?.unwrap_or_default(),
         // Only one piece of evidence among others: if it is damaged, no command has to fail.
-        primary: part(data, "primary").unwrap_or_default(),
+        last_promoted: parse_part(data, "primary").unwrap_or_default(),
     })
 }
 
-fn part<T: DeserializeOwned>(data: &Value, name: &str) -> Result<Option<T>, String> {
+fn parse_part<T: DeserializeOwned>(data: &Value, name: &str) -> Result<Option<T>, String> {
     let Some(text) = data[name].as_str() else {
         return Ok(None);
     };
     serde_json::from_str(text)
         .map(Some)
-        .map_err(|problem| unparsed(name, &problem))
+        .map_err(|problem| parse_error_message(name, &problem))
 }
 
-fn operation(stored: Value) -> Result<Operation, String> {
-    serde_json::from_value(task::restored(stored)).map_err(|problem| unparsed(PARTS[0], &problem))
+fn parse_operation(stored: Value) -> Result<Operation, String> {
+    serde_json::from_value(task::from_stored_form(stored))
+        .map_err(|problem| parse_error_message(PART_KEYS[0], &problem))
 }
 
-fn unparsed(name: &str, problem: &serde_json::Error) -> String {
+fn parse_error_message(name: &str, problem: &serde_json::Error) -> String {
     format!(
         "`{name}` in the journal cannot be parsed ({problem}); a newer version of this plugin may have written it"
     )
 }
 
-fn failure(denied: Denied, target: &Target) -> Failure {
-    let map = name(&target.name);
-    match denied {
-        Denied::Forbidden(permission) => {
-            Failure::new(Kind::Forbidden, format!("configmaps \"{map}\", the journal of this cluster, is forbidden"))
+fn journal_failure(cause: ChangeFailure, target: &Target) -> Failure {
+    let name = journal_name(&target.name);
+    match cause {
+        ChangeFailure::Forbidden(permission) => {
+            Failure::new(FailureKind::Forbidden, format!("configmaps \"{name}\", the journal of this cluster, is forbidden"))
                 .hint(format!("you need the permission to {permission}"))
         }
-        Denied::Refused(words) | Denied::Undone(words) | Denied::Busy(words) => Failure::new(
-            Kind::Other,
-            format!("the journal {map} cannot be used: {words}"),
+        ChangeFailure::Rejected(message) | ChangeFailure::NotRun(message) | ChangeFailure::Busy(message) => Failure::new(
+            FailureKind::Other,
+            format!("the journal {name} cannot be used: {message}"),
         )
         .hint(format!("to remove the lock and keep the record: `kubectl mariadb operation abort {} --give-up`", target.name)),
-        Denied::Gone | Denied::Changed | Denied::Exists => {
-            Failure::new(Kind::Other, format!("the journal {map} could not be written, because other clients keep changing it"))
+        ChangeFailure::NotFound | ChangeFailure::Conflict | ChangeFailure::AlreadyExists => {
+            Failure::new(FailureKind::Other, format!("the journal {name} could not be written, because other clients keep changing it"))
         }
-        Denied::Lost(words) => Failure::new(Kind::Unreachable, format!("the journal {map} cannot be reached: {words}")),
+        ChangeFailure::OutcomeUnknown(message) => Failure::new(FailureKind::Unreachable, format!("the journal {name} cannot be reached: {message}")),
     }
 }
 
-/// Every journal of a namespace that has an operation, with the name of its set. Others only have the last backup.
-///
-/// # Errors
-/// They cannot be listed, or one cannot be parsed.
-pub async fn all(api: &Api, namespace: &str) -> Result<Vec<(Target, Journal)>, Failure> {
+/// Lists the journals of a namespace that record any operation, with their clusters. Journals that
+/// only record the last backup are left out. Fails if one cannot be parsed.
+pub async fn list_operation_journals(
+    api: &Api,
+    namespace: &str,
+) -> Result<Vec<(Target, Journal)>, Failure> {
     let selector = format!("{}={}", LABEL.0, LABEL.1);
-    let maps = list_config_maps(api, namespace, &selector).await?;
+    let config_maps = list_config_maps(api, namespace, &selector).await?;
+
     let mut journals = Vec::new();
-    for map in maps {
-        let Some(set) = map["metadata"]["labels"]["kubectl-mariadb/set"].as_str() else {
+    for config_map in config_maps {
+        let Some(set) = config_map["metadata"]["labels"]["kubectl-mariadb/set"].as_str() else {
             continue;
         };
         let target = Target {
             namespace: namespace.to_owned(),
             name: set.to_owned(),
         };
-        let journal = parse(&map).map_err(|why| failure(Denied::Refused(why), &target))?;
-        if journal.current.is_some() || journal.stopped.is_some() || !journal.history.is_empty() {
+        let journal = parse_journal(&config_map)
+            .map_err(|why| journal_failure(ChangeFailure::Rejected(why), &target))?;
+        if journal.current.is_some() || journal.stop_record.is_some() || !journal.history.is_empty()
+        {
             journals.push((target, journal));
         }
     }
+
     Ok(journals)
 }

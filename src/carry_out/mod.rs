@@ -1,39 +1,40 @@
-//! Changes of the cluster, one step at a time: shown, confirmed, carried out, and read back.
+//! Changes the cluster one step at a time: each step is shown, confirmed, carried out, and read
+//! back.
 
-pub mod act;
 pub mod backup;
 mod drain;
 mod events;
-mod follow;
+pub mod executor;
 pub mod grastate;
 pub mod helper;
 mod in_pod;
 pub mod journal;
-mod operated_primary;
 pub mod operation;
+mod operator_switchover;
 mod outside;
 mod pods;
 pub mod prepare;
 mod relay;
 mod relay_log;
+mod replication_source;
 mod routing;
+mod safe_to_bootstrap;
 mod seed;
 mod server;
 mod source_host;
 mod spec;
 mod sst_account;
-mod unflag;
 pub mod volumes;
 
-/// How far a writing command may go.
+/// Whether a command that changes something is a dry run, and of which kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub enum RunMode {
     /// Only show what would be done.
-    Plan,
-    /// Also ask the API server whether it would accept it.
-    Prove,
-    /// Do it, after a confirmation.
-    Do,
+    ClientDryRun,
+    /// Show what would be done, and ask the API server whether it would accept it.
+    ServerDryRun,
+    /// Make the changes, after a confirmation.
+    Execute,
 }
 
 /// The user's answer to a plan.
@@ -41,6 +42,6 @@ pub enum Mode {
 pub enum Consent {
     Given,
     Declined,
-    /// Neither `--yes` nor a terminal to ask at.
+    /// `--yes` is not set, and there is no terminal to ask at.
     NoTerminal,
 }

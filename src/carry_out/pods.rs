@@ -1,44 +1,48 @@
-//! Pods that are deleted, evicted or kept from coming back.
+//! Deletes, evicts, fences and parks pods.
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::api::writes::{Denied, Resource, delete_within, evict, patch, read, read_pod};
-use crate::decide::operation::gates::grace;
-use crate::model::kubernetes::{PARKED, Pod};
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, apply_json_patch, delete_with_grace_period, evict_pod,
+    read_object, read_pod,
+};
+use crate::decide::operation::checks::gates::deletion_grace_seconds;
+use crate::model::kubernetes::{PARKED_FINALIZER, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::act::Hands;
+use super::executor::StepExecutor;
 
-/// How long a pod may exist after its grace period.
-const GOES: Duration = Duration::from_secs(60);
+/// How long a deleted pod may still exist after its grace period.
+const TERMINATION_MARGIN: Duration = Duration::from_secs(60);
 /// How long a node that responds may take to kill a server.
-const FENCED: Duration = Duration::from_secs(10);
+const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// `terminationGracePeriodSeconds` of a pod that does not set it.
-const DEFAULT_GRACE: u32 = 30;
+const DEFAULT_GRACE_SECONDS: u32 = 30;
 
-impl Hands<'_> {
-    /// Deletes pods that are still the ones that were seen. Those that are gone already are skipped.
+impl StepExecutor<'_> {
+    /// Deletes the pods of these members, if they are still the ones in the snapshot. Those that
+    /// are gone already are skipped.
     pub(super) async fn delete_pods(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinals: &[Ordinal],
         dry_run: bool,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), ChangeFailure> {
         for ordinal in ordinals {
-            let Some((pod, grace)) = seen
+            let Some((pod, grace)) = snapshot
                 .members
                 .get(ordinal)
-                .and_then(|member| Some((member.pod.as_ref()?, grace(member))))
+                .and_then(|member| Some((member.pod.as_ref()?, deletion_grace_seconds(member))))
             else {
                 continue;
             };
-            match delete_within(
+            match delete_with_grace_period(
                 self.api,
-                Resource::Pods,
-                &seen.target.namespace,
+                ResourceKind::Pods,
+                &snapshot.target.namespace,
                 &pod.name,
                 &pod.uid,
                 grace,
@@ -46,149 +50,171 @@ impl Hands<'_> {
             )
             .await
             {
-                Ok(()) | Err(Denied::Gone) => {}
-                Err(denied) => return Err(denied),
+                Ok(()) | Err(ChangeFailure::NotFound) => {}
+                Err(failure) => return Err(failure),
             }
         }
         Ok(())
     }
 
     /// Deletes a pod, and waits until its node has confirmed that the server does not run.
-    pub(super) async fn fence(
+    pub(super) async fn fence_pod(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let pod = seen
+    ) -> Result<(), ChangeFailure> {
+        let pod = snapshot
             .members
             .get(&ordinal)
             .and_then(|member| member.pod.as_ref())
-            .ok_or(Denied::Gone)?;
+            .ok_or(ChangeFailure::NotFound)?;
+
         // The next check shows whether the node has become NotReady meanwhile.
         let unconfirmed = |_| {
-            Err(Denied::Busy(format!(
+            Err(ChangeFailure::Busy(format!(
                 "the node of {} has not confirmed that its server has stopped",
                 pod.name
             )))
         };
-        tokio::time::timeout(FENCED, self.end(seen, pod, Some(1), dry_run))
-            .await
-            .unwrap_or_else(unconfirmed)
+        tokio::time::timeout(
+            FENCE_TIMEOUT,
+            self.delete_and_wait(snapshot, pod, Some(1), dry_run),
+        )
+        .await
+        .unwrap_or_else(unconfirmed)
     }
 
-    /// Stops the server of a pod and keeps the Pod object, so that the StatefulSet creates no other pod.
-    pub(super) async fn park(
+    /// Stops the server of a pod and keeps the Pod object, so that the StatefulSet creates no other
+    /// pod.
+    pub(super) async fn park_pod(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let pod = seen
+    ) -> Result<(), ChangeFailure> {
+        let pod = snapshot
             .members
             .get(&ordinal)
             .and_then(|member| member.pod.as_ref())
-            .ok_or(Denied::Gone)?;
-        if pod.deletion.is_some() && !pod.parked {
+            .ok_or(ChangeFailure::NotFound)?;
+
+        if pod.deletion_timestamp.is_some() && !pod.has_parked_finalizer {
             // The next pod is held instead, which a dry run cannot test yet.
             return if dry_run {
                 Ok(())
             } else {
-                Err(Denied::Changed)
+                Err(ChangeFailure::Conflict)
             };
         }
-        if !pod.parked {
-            self.finalizers(seen, pod, |names| names.push(json!(PARKED)), dry_run)
-                .await?;
+
+        if !pod.has_parked_finalizer {
+            self.edit_finalizers(
+                snapshot,
+                pod,
+                |names| names.push(json!(PARKED_FINALIZER)),
+                dry_run,
+            )
+            .await?;
         }
-        self.end(seen, pod, None, dry_run).await
+        self.delete_and_wait(snapshot, pod, None, dry_run).await
     }
 
-    /// Whether the server of a parked pod has ended, as its node reports now.
-    ///
-    /// # Errors
-    /// [`Denied::Changed`]: it has not.
-    pub(super) async fn is_parked(&self, seen: &Snapshot, ordinal: Ordinal) -> Result<(), Denied> {
-        let now = read_pod(self.api, &seen.target.namespace, &seen.pod_name(ordinal)).await?;
-        if now.is_parked(&seen.objects.stateful_set.layout.container) {
+    /// Fails with [`ChangeFailure::Conflict`] unless the node reports now that the server of a
+    /// parked pod has ended.
+    pub(super) async fn ensure_parked(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let current = read_pod(
+            self.api,
+            &snapshot.target.namespace,
+            &snapshot.pod_name(ordinal),
+        )
+        .await?;
+        if current.is_parked(&snapshot.objects.stateful_set.layout.server_container) {
             Ok(())
         } else {
-            Err(Denied::Changed)
+            Err(ChangeFailure::Conflict)
         }
     }
 
-    /// Removes the finalizer, so that the pod is deleted.
-    pub(super) async fn unpark(
+    /// Removes the finalizer of a parked pod, so that its deletion completes.
+    pub(super) async fn unpark_pod(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let Some(pod) = seen
+    ) -> Result<(), ChangeFailure> {
+        let Some(pod) = snapshot
             .members
             .get(&ordinal)
             .and_then(|member| member.pod.as_ref())
         else {
             return Ok(());
         };
+
         match self
-            .finalizers(
-                seen,
+            .edit_finalizers(
+                snapshot,
                 pod,
-                |names| names.retain(|name| name != PARKED),
+                |names| names.retain(|name| name != PARKED_FINALIZER),
                 dry_run,
             )
             .await
         {
-            Ok(()) | Err(Denied::Gone) => Ok(()),
-            Err(denied) => Err(denied),
+            Ok(()) | Err(ChangeFailure::NotFound) => Ok(()),
+            Err(failure) => Err(failure),
         }
     }
 
-    async fn finalizers(
+    async fn edit_finalizers(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         pod: &Pod,
         change: impl FnOnce(&mut Vec<Value>),
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let namespace = &seen.target.namespace;
-        let now = read(self.api, Resource::Pods, namespace, &pod.name).await?;
-        let metadata = &now["metadata"];
+    ) -> Result<(), ChangeFailure> {
+        let namespace = &snapshot.target.namespace;
+        let current = read_object(self.api, ResourceKind::Pods, namespace, &pod.name).await?;
+        let metadata = &current["metadata"];
         let mut names = metadata["finalizers"]
             .as_array()
             .cloned()
             .unwrap_or_default();
         change(&mut names);
-        let change = json!([
+
+        let operations = json!([
             {"op": "test", "path": "/metadata/uid", "value": pod.uid},
             {"op": "test", "path": "/metadata/resourceVersion", "value": metadata["resourceVersion"]},
             {"op": "add", "path": "/metadata/finalizers", "value": names},
         ]);
-        patch(
+        apply_json_patch(
             self.api,
-            Resource::Pods,
+            ResourceKind::Pods,
             namespace,
             &pod.name,
-            &change,
+            &operations,
             dry_run,
         )
         .await
         .map(drop)
     }
 
-    /// Deletes a pod, and waits until its node reports that its server has ended. `grace`: in seconds; `None`: that of the pod.
-    async fn end(
+    /// Deletes a pod, and waits until its node reports that its server has ended. `grace` is in
+    /// seconds; `None` keeps the pod's own period.
+    async fn delete_and_wait(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         pod: &Pod,
         grace: Option<u32>,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let namespace = &seen.target.namespace;
-        match delete_within(
+    ) -> Result<(), ChangeFailure> {
+        let namespace = &snapshot.target.namespace;
+        match delete_with_grace_period(
             self.api,
-            Resource::Pods,
+            ResourceKind::Pods,
             namespace,
             &pod.name,
             &pod.uid,
@@ -197,57 +223,67 @@ impl Hands<'_> {
         )
         .await
         {
-            Ok(()) | Err(Denied::Gone) => {}
-            Err(denied) => return Err(denied),
+            Ok(()) | Err(ChangeFailure::NotFound) => {}
+            Err(failure) => return Err(failure),
         }
+
         if dry_run {
             return Ok(());
         }
-        let limit = GOES + Duration::from_secs(grace.or(pod.grace).unwrap_or(DEFAULT_GRACE).into());
-        let (until, container) = (
-            Instant::now() + limit,
-            &seen.objects.stateful_set.layout.container,
-        );
+
+        let limit = TERMINATION_MARGIN
+            + Duration::from_secs(
+                grace
+                    .or(pod.termination_grace_seconds)
+                    .unwrap_or(DEFAULT_GRACE_SECONDS)
+                    .into(),
+            );
+        let deadline = Instant::now() + limit;
+        let container = &snapshot.objects.stateful_set.layout.server_container;
         loop {
             match read_pod(self.api, namespace, &pod.name).await {
-                Ok(now) if now.uid != pod.uid || now.has_ended(container) => return Ok(()),
-                Ok(_) if Instant::now() >= until => {
-                    return Err(Denied::Lost(format!(
+                Ok(current) if current.uid != pod.uid || current.has_ended(container) => {
+                    return Ok(());
+                }
+                Ok(_) if Instant::now() >= deadline => {
+                    return Err(ChangeFailure::OutcomeUnknown(format!(
                         "the pod {} still exists after {} s",
                         pod.name,
                         limit.as_secs()
                     )));
                 }
-                Ok(_) => tokio::time::sleep(self.check / 3).await,
-                Err(Denied::Gone) => return Ok(()),
-                Err(denied) => return Err(denied),
+                Ok(_) => tokio::time::sleep(self.check_interval / 3).await,
+                Err(ChangeFailure::NotFound) => return Ok(()),
+                Err(failure) => return Err(failure),
             }
         }
     }
 
-    pub(super) async fn evict(
+    pub(super) async fn evict_member(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let pod = seen
+    ) -> Result<(), ChangeFailure> {
+        let pod = snapshot
             .members
             .get(&ordinal)
             .and_then(|member| member.pod.as_ref())
-            .ok_or(Denied::Gone)?;
-        match evict(
+            .ok_or(ChangeFailure::NotFound)?;
+
+        match evict_pod(
             self.api,
-            &seen.target.namespace,
+            &snapshot.target.namespace,
             &pod.name,
             &pod.uid,
             dry_run,
         )
         .await
         {
-            // In a dry run, a budget that refuses now may allow the eviction when it is this pod's turn.
-            Err(Denied::Gone) => Ok(()),
-            Err(Denied::Busy(_)) if dry_run => Ok(()),
+            // In a dry run, a budget that refuses now may allow the eviction when it is this pod's
+            // turn.
+            Err(ChangeFailure::NotFound) => Ok(()),
+            Err(ChangeFailure::Busy(_)) if dry_run => Ok(()),
             evicted => evicted,
         }
     }

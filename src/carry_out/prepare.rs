@@ -1,194 +1,234 @@
-//! Before the first step: other writers, two checks, the plan, and whether the API server would accept it.
+//! Prepares an operation before its first step: finds other writers, checks the cluster twice,
+//! plans, and runs the server-side dry run.
 
 use serde_json::Value;
 
-use crate::api::custody::custody;
 use crate::api::disruption::list_budgets;
-use crate::api::objects::{Scope, get_whole_stateful_set, list_nodes};
-use crate::api::writes::Denied;
+use crate::api::objects::{NamespaceScope, get_stateful_set_json, list_nodes};
+use crate::api::other_writers::read_other_writers;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::decide::operation::action::Action;
-use crate::decide::operation::beginning::Beginning;
-use crate::decide::operation::goal::Effect;
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::journal::{Journal, Operation};
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::{Journal, Operation};
+use crate::decide::operation::lifecycle::preview::{
+    OperationPreview, PreparedOperation, concurrent_eviction_note,
+};
+use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::GoalEffect;
+use crate::decide::operation::plan::procedure::PreflightQuery;
 use crate::decide::operation::plan::{Plan, Refusal};
-use crate::decide::operation::procedure::Inquiry;
-use crate::decide::operation::prospect::{Prospect, Ready, budget_note};
-use crate::decide::operation::restart::never_evicted;
-use crate::decide::operation::resumption::unfinished;
-use crate::decide::operation::switchover::failover::may_run_elsewhere;
-use crate::decide::operation::switchover::scorecard;
-use crate::failure::{Failure, Kind};
+use crate::decide::operation::primary::switchover::failover::may_run_on_any_node_refusal;
+use crate::decide::operation::primary::switchover::scorecard;
+use crate::decide::operation::rolling::restart::refuse_overlapping_budgets;
+use crate::failure::{Failure, FailureKind};
 use crate::model::activity::Activity;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
-use crate::observe::activity::activity;
-use crate::observe::{Depth, binary_logs, within};
+use crate::observe::activity::read_activity;
+use crate::observe::{ObserveOptions, add_binlog_starts, fact_within};
 use crate::process::Pace;
 
-use super::act::Hands;
-use super::follow::failed_logins;
-use super::journal::{Held, Unwritten};
-use super::operation::check_for;
+use super::executor::StepExecutor;
+use super::journal::{JournalHandle, JournalWriteError};
+use super::operation::check_cluster_for_goal;
+use super::replication_source::find_failed_logins;
 use super::sst_account;
 
-pub struct Preparation<'a> {
+pub struct OperationPreparer<'a> {
     pub api: &'a Api,
     pub target: &'a Target,
     pub intent: &'a Intent,
-    pub depth: Depth,
+    pub depth: ObserveOptions,
     pub pace: Pace,
-    /// The user confirms that GitOps is paused (`--gitops-paused`).
-    pub gitops_paused: bool,
-    /// The time limit of [`Prospect::Wait`] is over.
-    pub waited: bool,
+    /// Whether the user has confirmed that GitOps is paused (`--gitops-paused`).
+    pub is_gitops_paused: bool,
+    /// Whether the time limit of [`OperationPreview::Wait`] is over.
+    pub has_waited: bool,
 }
 
-/// The StatefulSet as the API server returned it.
-///
-/// # Errors
-/// There is none; no response.
-pub async fn whole_set(api: &Api, target: &Target) -> Result<Value, Failure> {
+/// Reads the complete JSON of the cluster's StatefulSet. Fails if it does not exist or does not run
+/// MariaDB.
+pub async fn read_stateful_set_json(api: &Api, target: &Target) -> Result<Value, Failure> {
     // The specific request first: its errors are clearer.
     crate::api::objects::get_stateful_set(api, &target.namespace, &target.name).await?;
-    get_whole_stateful_set(api, &target.namespace, &target.name).await
+    get_stateful_set_json(api, &target.namespace, &target.name).await
 }
 
-impl Preparation<'_> {
-    /// Checks the cluster twice (safety G1), and returns the plan.
-    ///
-    /// # Errors
-    /// A required fact is not known.
-    pub async fn prepare(&self, set: &Value, journal: &Journal) -> Result<Prospect, Failure> {
+impl OperationPreparer<'_> {
+    /// Checks the cluster twice (safety G1), and returns the plan or a refusal. Fails if a required
+    /// fact is unknown.
+    pub async fn prepare(
+        &self,
+        set: &Value,
+        journal: &Journal,
+    ) -> Result<OperationPreview, Failure> {
         let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
         if let Some(operation) = journal.current.as_ref().filter(|_| journal.set_uid == uid)
-            && !self.intent.replaces(operation)
+            && !self.intent.can_replace(operation)
         {
-            return Ok(Prospect::Refused(unfinished(self.target, operation)));
+            return Ok(OperationPreview::Refused(unfinished_operation_refusal(
+                self.target,
+                operation,
+            )));
         }
-        let mut custody = custody(self.api, &self.target.namespace, set).await;
-        custody.gitops_paused = self.gitops_paused;
-        let stopped = journal.stopped.as_ref().filter(|_| journal.set_uid == uid);
+
+        let mut custody = read_other_writers(self.api, &self.target.namespace, set).await;
+        custody.is_gitops_paused = self.is_gitops_paused;
+        let stopped = journal
+            .stop_record
+            .as_ref()
+            .filter(|_| journal.set_uid == uid);
         let goal = self.intent.goal();
-        let begin = |seen: &Snapshot| {
-            let beginning = self.intent.begin(seen, &custody, stopped).map_err(unseen);
-            if self.waited {
-                beginning.map(Beginning::after_waiting)
+        let begin = |snapshot: &Snapshot| {
+            let beginning = self
+                .intent
+                .decide_begin(snapshot, &custody, stopped)
+                .map_err(unknown_fact_failure);
+            if self.has_waited {
+                beginning.map(BeginDecision::after_waiting)
             } else {
                 beginning
             }
         };
-        let mut seen = check_for(goal, self.api, self.target, self.depth, None).await?;
-        let mut beginning = begin(&seen)?;
-        if matches!(beginning, Beginning::Begin(..)) {
-            if goal.settles(&seen) {
+
+        let mut snapshot =
+            check_cluster_for_goal(goal, self.api, self.target, self.depth, None).await?;
+        let mut beginning = begin(&snapshot)?;
+        if matches!(beginning, BeginDecision::Begin(..)) {
+            if goal.needs_spaced_checks(&snapshot) {
                 tokio::time::sleep(self.pace.settle).await;
             }
             if !goal.is_urgent() {
-                seen = check_for(goal, self.api, self.target, self.depth, None).await?;
+                snapshot =
+                    check_cluster_for_goal(goal, self.api, self.target, self.depth, None).await?;
             }
-            if goal.effect() == Effect::MovesPrimary {
-                Box::pin(binary_logs(self.api, &mut seen, self.depth)).await;
+            if goal.effect() == GoalEffect::MovesPrimary {
+                Box::pin(add_binlog_starts(self.api, &mut snapshot, self.depth)).await;
             }
-            beginning = begin(&seen)?;
+            beginning = begin(&snapshot)?;
         }
-        let mut prospect =
-            Prospect::of(goal, beginning, seen, journal, &custody).map_err(unseen)?;
-        if let Prospect::Ready(ready) = &mut prospect {
-            for ask in ready.task.asks(&ready.seen) {
+
+        let mut prospect = OperationPreview::new(goal, beginning, snapshot, journal, &custody)
+            .map_err(unknown_fact_failure)?;
+        if let OperationPreview::Ready(ready) = &mut prospect {
+            for query in ready.task.preflight_queries(&ready.snapshot) {
                 if let Some(refusal) =
-                    Box::pin(self.asked(ask, &ready.seen, &mut ready.plan)).await?
+                    Box::pin(self.run_preflight_query(query, &ready.snapshot, &mut ready.plan))
+                        .await?
                 {
-                    return Ok(Prospect::Refused(refusal));
+                    return Ok(OperationPreview::Refused(refusal));
                 }
             }
         }
+
         Ok(prospect)
     }
 
-    /// The refusal if the check that `ask` names fails.
-    async fn asked(
+    /// Runs one preflight query, and returns a refusal if its check fails.
+    async fn run_preflight_query(
         &self,
-        ask: Inquiry,
-        seen: &Snapshot,
+        query: PreflightQuery,
+        snapshot: &Snapshot,
         plan: &mut Plan,
     ) -> Result<Option<Refusal>, Failure> {
         let limit = self.depth.pod_timeout;
-        Ok(match ask {
-            Inquiry::Donors(member) => {
-                Box::pin(sst_account::rejected(self.api, seen, member, limit)).await
+        Ok(match query {
+            PreflightQuery::DonorLogins(member) => {
+                Box::pin(sst_account::sst_account_refusal(
+                    self.api, snapshot, member, limit,
+                ))
+                .await
             }
-            Inquiry::Nodes(server) => {
-                let nodes = Box::pin(within(limit, list_nodes(self.api))).await;
-                may_run_elsewhere(
-                    seen,
+            PreflightQuery::UnresponsiveNodes(server) => {
+                let nodes = Box::pin(fact_within(limit, list_nodes(self.api))).await;
+                may_run_on_any_node_refusal(
+                    snapshot,
                     server,
-                    nodes.known().map_err(|why| unseen(why.clone()))?,
+                    nodes
+                        .known()
+                        .map_err(|why| unknown_fact_failure(why.clone()))?,
                 )
             }
-            Inquiry::Statements(server) => self
-                .activity(seen, plan, server)
+            PreflightQuery::BlockingStatements(server) => self
+                .read_activity_if_needed(snapshot, plan, server)
                 .await
-                .and_then(|activity| scorecard::busy(seen, server, &activity)),
-            Inquiry::Activity { from, to } => {
-                let activity = self.activity(seen, plan, from).await;
-                plan.scorecards = scorecard::scorecards(seen, from, to, activity.as_ref());
-                activity.and_then(|activity| scorecard::busy(seen, from, &activity))
+                .and_then(|activity| scorecard::busy_primary_refusal(snapshot, server, &activity)),
+            PreflightQuery::ClientActivity { from, to } => {
+                let activity = self.read_activity_if_needed(snapshot, plan, from).await;
+                plan.scorecards =
+                    scorecard::build_scorecards(snapshot, from, to, activity.as_ref());
+                activity
+                    .and_then(|activity| scorecard::busy_primary_refusal(snapshot, from, &activity))
             }
-            Inquiry::ReplicaLogins => Box::pin(self.login_refusal(seen, plan)).await,
-            Inquiry::Budgets => {
-                let budgets = list_budgets(self.api, Scope::Namespace(&self.target.namespace));
-                let budgets = Box::pin(within(limit, budgets)).await;
-                plan.notes.extend(budget_note(&budgets, seen));
+            PreflightQuery::ReplicaLogins => Box::pin(self.login_refusal(snapshot, plan)).await,
+            PreflightQuery::DisruptionBudgets => {
+                let budgets =
+                    list_budgets(self.api, NamespaceScope::Namespace(&self.target.namespace));
+                let budgets = Box::pin(fact_within(limit, budgets)).await;
+                plan.notes
+                    .extend(concurrent_eviction_note(&budgets, snapshot));
                 budgets
                     .known()
                     .ok()
-                    .and_then(|budgets| never_evicted(seen, plan, budgets))
+                    .and_then(|budgets| refuse_overlapping_budgets(snapshot, plan, budgets))
             }
         })
     }
 
-    /// `None`: the plan has no switchover, or every login has succeeded.
-    async fn login_refusal(&self, seen: &Snapshot, plan: &Plan) -> Option<Refusal> {
-        let primary_move = plan.steps.iter().find_map(|step| match &step.act {
+    /// Refuses a switchover if a future replica cannot log in to the new primary. `None` if the
+    /// plan has no switchover, or every login succeeds.
+    async fn login_refusal(&self, snapshot: &Snapshot, plan: &Plan) -> Option<Refusal> {
+        let primary_move = plan.steps.iter().find_map(|step| match &step.action {
             Action::BeginPrimaryMove { primary_move } => Some(primary_move),
             _ => None,
         })?;
-        primary_move.login_refusal(seen, &failed_logins(self.api, seen, primary_move).await)
+        primary_move.login_refusal(
+            snapshot,
+            &find_failed_logins(self.api, snapshot, primary_move).await,
+        )
     }
 
-    /// `None`: the plan makes no server read-only.
-    async fn activity(
+    /// Reads the current activity of a server; `None` if the plan makes no server read-only.
+    async fn read_activity_if_needed(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         plan: &Plan,
         server: Ordinal,
     ) -> Option<Fact<Activity>> {
-        plan.steps.iter().find(|step| step.act.makes_read_only())?;
-        let pod = PodRef::of(&seen.objects.stateful_set, server);
-        Some(Box::pin(activity(self.api, &pod, self.depth.pod_timeout)).await)
+        plan.steps
+            .iter()
+            .find(|step| step.action.makes_read_only())?;
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, server);
+        Some(Box::pin(read_activity(self.api, &pod, self.depth.pod_timeout)).await)
     }
 
-    /// Checks every step that supports it by a dry run of the API server, and, for a stop, also the pod that a later start requires
-    /// (safety C3). One result per step: accepted, or why not.
-    pub async fn prove(&self, set: &Value, ready: &Ready) -> Vec<Option<Result<(), Denied>>> {
-        let hands = Hands {
+    /// Checks every step that supports it by a server-side dry run, and, for a stop, also the pod
+    /// that a later start requires (safety C3). Returns one result per step; `None` for a step that
+    /// cannot be tested.
+    pub async fn dry_run_steps(
+        &self,
+        set_json: &Value,
+        ready: &PreparedOperation,
+    ) -> Vec<Option<Result<(), ChangeFailure>>> {
+        let executor = StepExecutor {
             api: self.api,
             clock: self.depth.clock,
-            check: self.pace.check,
-            set,
-            written: ready.memo.written.clone(),
-            overlap: false,
+            check_interval: self.pace.check,
+            set_json,
+            original_spec: ready.memo.original_spec_form.clone(),
+            can_overlap_helpers: false,
             task: None,
         };
-        let mut answers = Vec::new();
+
+        let mut results = Vec::new();
         for step in &ready.plan.steps {
-            let asks = step.act.nature().tested;
-            answers.push(if asks {
+            let is_testable = step.action.properties().supports_dry_run;
+            results.push(if is_testable {
                 Some(
-                    Box::pin(hands.act(&step.act, &ready.seen, true))
+                    Box::pin(executor.execute(&step.action, &ready.snapshot, true))
                         .await
                         .map(drop),
                 )
@@ -196,79 +236,85 @@ impl Preparation<'_> {
                 None
             });
         }
-        if let Some(later) = ready.required_later() {
-            answers.push(Some(
-                Box::pin(hands.act(&later, &ready.seen, true))
+
+        if let Some(later_action) = ready.later_bootstrap_action() {
+            results.push(Some(
+                Box::pin(executor.execute(&later_action, &ready.snapshot, true))
                     .await
                     .map(drop),
             ));
         }
-        answers
+
+        results
     }
 }
 
-/// Writes the new operation to the journal.
+/// Takes the lock by writing the new operation to the journal.
 ///
 /// # Errors
-/// Another client began one at the same moment, or the journal cannot be written.
-pub async fn take(
-    held: &mut Held<'_>,
+/// Another client began an operation at the same moment, or the journal cannot be written.
+pub async fn acquire_lock(
+    held: &mut JournalHandle<'_>,
     set: &Value,
     operation: &Operation,
-) -> Result<(), Unwritten> {
+) -> Result<(), JournalWriteError> {
     let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
     let earlier = held.journal.clone();
+
     loop {
         let written = held
-            .write(|journal| journal.begin(uid, operation.clone()))
+            .write(|journal| journal.begin_operation(uid, operation.clone()))
             .await;
-        if !matches!(written, Err(Unwritten::TakenOver(_)))
+        if !matches!(written, Err(JournalWriteError::TakenOver(_)))
             || held.refresh().await.is_err()
-            || !held.journal.has_yielded_since(&earlier)
+            || !held.journal.has_only_preemptible_since(&earlier)
         {
             return written;
         }
     }
 }
 
-/// Waits until the heartbeat has not changed for long enough (safety E1).
-///
-/// # Errors
-/// The journal cannot be read.
-pub async fn stands_still(held: &mut Held<'_>, pace: Pace) -> Result<bool, Failure> {
-    let Some(beat) = held
+/// Watches the heartbeat of the current operation. Returns `true` if it has no holder, or stays
+/// unchanged long enough for a takeover (safety E1).
+pub async fn wait_for_stale_heartbeat(
+    held: &mut JournalHandle<'_>,
+    pace: Pace,
+) -> Result<bool, Failure> {
+    let Some(heartbeat) = held
         .journal
         .current
         .as_ref()
-        .map(|operation| (operation.holder.clone(), operation.beat))
+        .map(|operation| (operation.holder.clone(), operation.heartbeat))
     else {
         return Ok(true);
     };
-    if beat.0.is_none() {
+    if heartbeat.0.is_none() {
         return Ok(true);
     }
-    let began = std::time::Instant::now();
-    while began.elapsed() < pace.silence {
+
+    let started_at = std::time::Instant::now();
+    while started_at.elapsed() < pace.silence {
         tokio::time::sleep(pace.silence / 20).await;
         held.refresh().await?;
         match &held.journal.current {
             None => return Ok(true),
             Some(operation) if operation.holder.is_none() => return Ok(true),
-            Some(operation) if (operation.holder.clone(), operation.beat) != beat => {
+            Some(operation) if (operation.holder.clone(), operation.heartbeat) != heartbeat => {
                 return Ok(false);
             }
             Some(_) => {}
         }
     }
+
     Ok(true)
 }
 
 #[must_use]
-pub fn unseen(why: Why) -> Failure {
+pub fn unknown_fact_failure(why: Why) -> Failure {
     let kind = if matches!(why, Why::Forbidden(_)) {
-        Kind::Forbidden
+        FailureKind::Forbidden
     } else {
-        Kind::Unreachable
+        FailureKind::Unreachable
     };
     Failure::new(
         kind,

@@ -1,67 +1,79 @@
-//! Has the replica that a failover promotes apply what it has received.
+//! Makes the replica that a failover promotes apply the transactions that it has received.
 
 use crate::api::PodRef;
-use crate::api::writes::Denied;
+use crate::api::writes::ChangeFailure;
 use crate::model::names::Ordinal;
-use crate::model::replica::Channel;
+use crate::model::replica::ReplicationChannel;
 use crate::model::snapshot::Snapshot;
 
-use super::act::Hands;
-use super::follow::on_channel;
-use super::server::{Connection, in_time};
+use super::executor::StepExecutor;
+use super::replication_source::select_channel_statements;
+use super::server::{SqlConnection, with_statements_timeout};
 
-/// How long one call waits, in seconds. Then the cluster is checked again.
-const WAITS: u32 = 3;
+/// How long one call waits for the replica to catch up. Then the cluster is checked again.
+const APPLY_WAIT_SECONDS: u32 = 3;
 
-impl Hands<'_> {
-    /// The next check shows how far it has come.
-    pub(super) async fn apply(&self, seen: &Snapshot, ordinal: Ordinal) -> Result<(), Denied> {
-        in_time(async {
-            let mut connection = self.connect_to_channel(seen, ordinal).await?;
-            apply(&mut connection).await?;
-            connection.end();
+impl StepExecutor<'_> {
+    /// Lets a replica apply its relay log for a few seconds. The next check shows how far it got.
+    pub(super) async fn apply_member_relay_log(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        with_statements_timeout(async {
+            let mut connection = self.connect_to_channel(snapshot, ordinal).await?;
+            apply_relay_log(&mut connection).await?;
+            connection.close();
             Ok(())
         })
         .await
     }
 
-    /// A connection on which statements about replication apply to the channel of this cluster.
+    /// Opens a connection on which replication statements apply to the channel of this cluster.
     pub(super) async fn connect_to_channel(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
-    ) -> Result<Connection, Denied> {
-        let mut connection =
-            Connection::open(self.api, &PodRef::of(&seen.objects.stateful_set, ordinal)).await?;
-        for statement in on_channel(seen, ordinal) {
-            connection.tell(&statement).await?;
+    ) -> Result<SqlConnection, ChangeFailure> {
+        let mut connection = SqlConnection::open(
+            self.api,
+            &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
+        )
+        .await?;
+        for statement in select_channel_statements(snapshot, ordinal) {
+            connection.execute(&statement).await?;
         }
         Ok(connection)
     }
 }
 
-/// The state of the replication now.
-pub(super) async fn channel(connection: &mut Connection) -> Result<Channel, Denied> {
-    let rows = connection.rows("SHOW SLAVE STATUS").await?;
-    Channel::from_row(rows.first().ok_or(Denied::Changed)?).map_err(Denied::Lost)
+/// Reads the current status of the selected replication channel.
+pub(super) async fn read_channel_status(
+    connection: &mut SqlConnection,
+) -> Result<ReplicationChannel, ChangeFailure> {
+    let rows = connection.query_named_rows("SHOW SLAVE STATUS").await?;
+    ReplicationChannel::from_row(rows.first().ok_or(ChangeFailure::Conflict)?)
+        .map_err(ChangeFailure::OutcomeUnknown)
 }
 
-/// Whether everything is applied that can be. The IO thread keeps running: with both threads stopped the server would delete its relay log,
-/// and an old primary that returns meanwhile can still send the rest.
-pub(super) async fn apply(connection: &mut Connection) -> Result<bool, Denied> {
-    let before = channel(connection).await?;
+/// Waits briefly for the SQL thread, and returns whether it has applied everything that it can. The
+/// IO thread keeps running: with both threads stopped the server would delete its relay log, and an
+/// old primary that returns meanwhile can still send the rest.
+pub(super) async fn apply_relay_log(connection: &mut SqlConnection) -> Result<bool, ChangeFailure> {
+    let before = read_channel_status(connection).await?;
     if before.is_stopped() {
         return Ok(true);
     }
-    if !before.sql_running {
-        connection.tell("START SLAVE SQL_THREAD").await?;
+
+    if !before.is_sql_thread_running {
+        connection.execute("START SLAVE SQL_THREAD").await?;
     }
-    let waited = connection
-        .tell(&format!(
-            "SELECT MASTER_GTID_WAIT('{}', {WAITS})",
+    let wait_result = connection
+        .execute(&format!(
+            "SELECT MASTER_GTID_WAIT('{}', {APPLY_WAIT_SECONDS})",
             before.gtid_io_pos
         ))
         .await?;
-    Ok(waited == [[Some("0".to_owned())]]
-        && channel(connection).await?.gtid_io_pos == before.gtid_io_pos)
+    Ok(wait_result == [[Some("0".to_owned())]]
+        && read_channel_status(connection).await?.gtid_io_pos == before.gtid_io_pos)
 }

@@ -5,50 +5,56 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::api::PodRef;
-use crate::api::writes::{Denied, Resource, patch};
-use crate::decide::operation::primary_move::routing::{Relabel, identity, relabels};
+use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
+use crate::decide::operation::primary::primary_move::routing::{
+    RoleLabelChange, pending_label_changes, pod_identity_labels,
+};
 use crate::model::kubernetes::RoleLabel;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::act::Hands;
-use super::drain::release;
-use super::server::Connection;
+use super::drain::kill_client_connections;
+use super::executor::StepExecutor;
+use super::server::SqlConnection;
 
-impl Hands<'_> {
-    /// Makes each of `services` select the pod of `to`, if it selects that of `from` now (safety E4, F2), and moves `label`.
-    pub(super) async fn lead(
+impl StepExecutor<'_> {
+    /// Makes each of `services` select the pod of `to`, if it selects that of `from` now (safety
+    /// E4, F2), and moves `label`.
+    pub(super) async fn repoint_services(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         services: &[String],
         label: Option<&RoleLabel>,
         (from, to): (Ordinal, Ordinal),
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        for change in relabels(seen, label, from, to) {
-            match self.relabel(seen, &change, dry_run).await {
+    ) -> Result<(), ChangeFailure> {
+        for change in pending_label_changes(snapshot, label, from, to) {
+            match self.change_role_label(snapshot, &change, dry_run).await {
                 // A failover has deleted that pod, and its label with it.
-                Err(Denied::Gone | Denied::Changed) if change.ordinal == from => {}
+                Err(ChangeFailure::NotFound | ChangeFailure::Conflict)
+                    if change.ordinal == from => {}
                 result => result?,
             }
         }
+
         if services.is_empty() {
             return Ok(());
         }
-        let all = seen
-            .objects
-            .services
-            .known()
-            .map_err(|why| Denied::Lost(format!("the Services could not be read: {why}")))?;
-        for service in all
+        let all_services = snapshot.objects.services.known().map_err(|why| {
+            ChangeFailure::OutcomeUnknown(format!("the Services could not be read: {why}"))
+        })?;
+
+        for service in all_services
             .iter()
             .filter(|service| services.contains(&service.name))
         {
-            let labels = identity(seen, from).into_iter().zip(identity(seen, to));
+            let labels = pod_identity_labels(snapshot, from)
+                .into_iter()
+                .zip(pod_identity_labels(snapshot, to));
             let changes = labels
                 .filter(|((key, _), _)| service.selector.contains_key(*key))
                 .flat_map(|((key, old), (_, new))| {
-                    let path = pointer("/spec/selector", key);
+                    let path = label_pointer("/spec/selector", key);
                     [
                         json!({"op": "test", "path": path, "value": old}),
                         json!({"op": "replace", "path": path, "value": new}),
@@ -56,10 +62,10 @@ impl Hands<'_> {
                 });
             let changes: Vec<Value> = changes.collect();
             if !changes.is_empty() {
-                patch(
+                apply_json_patch(
                     self.api,
-                    Resource::Services,
-                    &seen.target.namespace,
+                    ResourceKind::Services,
+                    &snapshot.target.namespace,
                     &service.name,
                     &changes.into(),
                     dry_run,
@@ -70,31 +76,31 @@ impl Hands<'_> {
         Ok(())
     }
 
-    /// Adds labels to the pod of `ordinal`, if it is still the one that was seen.
+    /// Adds labels to the pod of `ordinal`, if it is still the one in the snapshot.
     pub(super) async fn add_labels(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         labels: &BTreeMap<String, String>,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let member = seen.members.get(&ordinal);
+    ) -> Result<(), ChangeFailure> {
+        let member = snapshot.members.get(&ordinal);
         let pod = member
             .and_then(|member| member.pod.as_ref())
-            .ok_or(Denied::Gone)?;
+            .ok_or(ChangeFailure::NotFound)?;
 
         let additions = labels.iter().map(|(key, value)| {
-            json!({"op": "add", "path": pointer("/metadata/labels", key), "value": value})
+            json!({"op": "add", "path": label_pointer("/metadata/labels", key), "value": value})
         });
         let changes: Value = [json!({"op": "test", "path": "/metadata/uid", "value": pod.uid})]
             .into_iter()
             .chain(additions)
             .collect();
 
-        let namespace = &seen.target.namespace;
-        patch(
+        let namespace = &snapshot.target.namespace;
+        apply_json_patch(
             self.api,
-            Resource::Pods,
+            ResourceKind::Pods,
             namespace,
             &pod.name,
             &changes,
@@ -104,30 +110,36 @@ impl Hands<'_> {
         .map(drop)
     }
 
-    async fn relabel(
+    async fn change_role_label(
         &self,
-        seen: &Snapshot,
-        change: &Relabel,
+        snapshot: &Snapshot,
+        change: &RoleLabelChange,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let pod = seen
+    ) -> Result<(), ChangeFailure> {
+        let pod = snapshot
             .members
             .get(&change.ordinal)
             .and_then(|member| member.pod.as_ref())
-            .ok_or(Denied::Gone)?;
-        let path = pointer("/metadata/labels", &change.key);
+            .ok_or(ChangeFailure::NotFound)?;
+
+        let path = label_pointer("/metadata/labels", &change.key);
         let mut changes = vec![json!({"op": "test", "path": "/metadata/uid", "value": pod.uid})];
-        let before = pod.role.as_ref().filter(|label| label.key == change.key);
-        changes
-            .extend(before.map(|label| json!({"op": "test", "path": path, "value": label.value})));
+        let current_label = pod
+            .role_label
+            .as_ref()
+            .filter(|label| label.key == change.key);
+        if let Some(label) = current_label {
+            changes.push(json!({"op": "test", "path": path, "value": label.value}));
+        }
         changes.push(match &change.value {
             Some(value) => json!({"op": "add", "path": path, "value": value}),
             None => json!({"op": "remove", "path": path}),
         });
-        patch(
+
+        apply_json_patch(
             self.api,
-            Resource::Pods,
-            &seen.target.namespace,
+            ResourceKind::Pods,
+            &snapshot.target.namespace,
             &pod.name,
             &changes.into(),
             dry_run,
@@ -136,24 +148,28 @@ impl Hands<'_> {
         .map(drop)
     }
 
-    /// Closes the connections of clients to a server that is read-only: they would otherwise not notice that another one is the primary.
-    pub(super) async fn dismiss(&self, seen: &Snapshot, ordinal: Ordinal) {
-        let server = seen
+    /// Closes the client connections of a server if it is read-only. Its clients would otherwise
+    /// not notice that another server is the primary.
+    pub(super) async fn disconnect_clients(&self, snapshot: &Snapshot, ordinal: Ordinal) {
+        let server = snapshot
             .members
             .get(&ordinal)
             .and_then(|member| member.server.known().ok());
         if server.is_some_and(|server| server.read_only)
-            && let Ok(mut connection) =
-                Connection::open(self.api, &PodRef::of(&seen.objects.stateful_set, ordinal)).await
+            && let Ok(mut connection) = SqlConnection::open(
+                self.api,
+                &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
+            )
+            .await
         {
             // A client that stays connected gets errors until it connects anew.
-            release(&mut connection).await.ok();
-            connection.end();
+            kill_client_connections(&mut connection).await.ok();
+            connection.close();
         }
     }
 }
 
-/// The JSON pointer of a label.
-fn pointer(labels: &str, key: &str) -> String {
+/// The JSON pointer of the label `key` in the map at `labels`.
+fn label_pointer(labels: &str, key: &str) -> String {
     format!("{labels}/{}", key.replace('/', "~1"))
 }

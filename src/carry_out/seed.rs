@@ -1,218 +1,255 @@
-//! The volume of a new replica, and the copy of another server's data.
+//! Creates the volume of a new replica, and fills it with a copy of another server's data.
 
 use std::collections::BTreeMap;
 
-use crate::api::writes::{Denied, Resource, create, read};
+use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use crate::api::{Api, PodRef};
-use crate::decide::helper::{CONTAINER, Helper, Renewal, finished};
-use crate::decide::operation::scale::{MADE_BY, claim};
+use crate::decide::helper::{HELPER_CONTAINER, Helper, ReseedTask, confirm_seed_finished};
+use crate::decide::operation::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
 use crate::decide::route::MemberTraffic;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::act::{Hands, placed};
-use super::follow::{FOLLOW, FOLLOWS, Follows, follows, source_file};
-use super::in_pod::{self, run};
-use super::relay::{RelayError, Side, relay};
+use super::executor::{StepExecutor, scheduled_pod};
+use super::in_pod::{self, run_script};
+use super::relay::{RelayEndpoint, RelayError, relay_between_pods};
+use super::replication_source::{
+    MASTER_INFO_SCRIPT, MASTER_INFO_TIMEOUT, MasterInfo, master_info_file_name, read_master_info,
+};
 
-const DONOR: &str = include_str!("donor.sh");
-const RECEIVE_SEED: &str = include_str!("receive_seed.sh");
-/// A physical copy of a running server.
-pub(super) const COPY: &str = concat!(
+const DONOR_SCRIPT: &str = include_str!("donor.sh");
+const RECEIVE_SEED_SCRIPT: &str = include_str!("receive_seed.sh");
+/// Shell functions that take a physical copy of a running server.
+pub(super) const PHYSICAL_COPY_SCRIPT: &str = concat!(
     include_str!("../decide/helper/folders.sh"),
     include_str!("copy.sh")
 );
 
-impl Hands<'_> {
-    /// Creates the PVCs of `ordinal`, each as large as that of `like`. Those of an earlier attempt are used as they are.
-    pub(super) async fn make_claims(
+impl StepExecutor<'_> {
+    /// Creates the PVCs of `ordinal`, each as large as that of `like`. Those of an earlier attempt
+    /// are used as they are.
+    pub(super) async fn create_claims(
         &self,
         set: &StatefulSet,
         ordinal: Ordinal,
         like: Ordinal,
         mark: &str,
         dry_run: bool,
-    ) -> Result<BTreeMap<String, String>, Denied> {
-        let (namespace, pod) = (&set.namespace, ordinal.pod(&set.name));
-        let mut made = BTreeMap::new();
-        for template in set.server_templates() {
-            let model = read(
+    ) -> Result<BTreeMap<String, String>, ChangeFailure> {
+        let namespace = &set.namespace;
+        let pod = ordinal.pod_name(&set.name);
+        let mut created_uids = BTreeMap::new();
+        for template in set.server_claim_templates() {
+            let model_claim = read_object(
                 self.api,
-                Resource::Claims,
+                ResourceKind::Claims,
                 namespace,
-                &format!("{template}-{}", like.pod(&set.name)),
+                &format!("{template}-{}", like.pod_name(&set.name)),
             )
             .await?;
-            let asked = claim(self.set, template, &pod, &model, mark).map_err(Denied::Refused)?;
+            let new_claim = build_claim_manifest(self.set_json, template, &pod, &model_claim, mark)
+                .map_err(ChangeFailure::Rejected)?;
             let name = format!("{template}-{pod}");
-            let stored = match create(self.api, Resource::Claims, namespace, &asked, dry_run).await
+            let stored = match create_object(
+                self.api,
+                ResourceKind::Claims,
+                namespace,
+                &new_claim,
+                dry_run,
+            )
+            .await
             {
                 // A PVC that existed before is deleted first.
-                Err(Denied::Exists) if dry_run => continue,
-                Err(Denied::Exists) => {
-                    let found = read(self.api, Resource::Claims, namespace, &name).await?;
-                    if found["metadata"]["annotations"][MADE_BY] != mark {
-                        let words = format!(
+                Err(ChangeFailure::AlreadyExists) if dry_run => continue,
+                Err(ChangeFailure::AlreadyExists) => {
+                    let found =
+                        read_object(self.api, ResourceKind::Claims, namespace, &name).await?;
+                    if found["metadata"]["annotations"][CREATED_BY_ANNOTATION] != mark {
+                        let message = format!(
                             "there is a PVC {name} that did not exist when this operation began"
                         );
-                        return Err(Denied::Refused(words));
+                        return Err(ChangeFailure::Rejected(message));
                     }
                     found
                 }
                 stored => stored?,
             };
+
             if dry_run {
                 continue;
             }
             let uid = stored["metadata"]["uid"].as_str();
             let uid = uid.ok_or_else(|| {
-                Denied::Lost(format!(
+                ChangeFailure::OutcomeUnknown(format!(
                     "the response of the API server contains no uid of the PVC {name}"
                 ))
             })?;
-            made.insert(name, uid.to_owned());
+            created_uids.insert(name, uid.to_owned());
         }
-        Ok(made)
+
+        Ok(created_uids)
     }
 
     /// Copies the data of `donor` to the empty volume of `ordinal`.
-    pub(super) async fn seed(
+    pub(super) async fn seed_volume(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         donor: Ordinal,
         datadir: &str,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let set = &seen.objects.stateful_set;
+    ) -> Result<(), ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
         let helper = self
-            .template(set)
-            .seeder(ordinal, datadir)
-            .map_err(Denied::Refused)?;
+            .helper_template(set)
+            .seed_helper(ordinal, datadir)
+            .map_err(ChangeFailure::Rejected)?;
+
         let seed_donor = SeedDonor {
             api: self.api,
-            pod: PodRef::of(set, donor),
-            ip: address(seen, donor)?,
-            member_traffic: MemberTraffic::of(seen),
+            pod: PodRef::for_member(set, donor),
+            ip: donor_ip(snapshot, donor)?,
+            member_traffic: MemberTraffic::from_snapshot(snapshot),
             datadir,
-            replicates: true,
-            source_file: source_file(seen, donor),
+            is_replica: true,
+            master_info_file: master_info_file_name(snapshot, donor),
         };
-        self.send(set, &seed_donor, &helper, dry_run).await
+        self.copy_to_helper(set, &seed_donor, &helper, dry_run)
+            .await
     }
 
-    /// Copies the data of `donor` beside that of a replica. A primary replicates from no server, so the replica keeps its own account.
-    pub(super) async fn copy(
+    /// Copies the data of `donor` into a directory next to the data of a replica. A primary has no
+    /// replication account to pass on, so the replica then keeps its own.
+    pub(super) async fn stage_copy(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         donor: Ordinal,
-        (datadir, mark): (&str, &str),
+        (datadir, operation_id): (&str, &str),
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let set = &seen.objects.stateful_set;
-        let known = seen
+    ) -> Result<(), ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        let donor_server = snapshot
             .members
             .get(&donor)
             .and_then(|member| member.server.known().ok());
-        let replicates = known.map(|server| !server.channels.is_empty());
-        let replicates = replicates.ok_or_else(|| {
-            Denied::Lost(format!("{} does not respond now", donor.pod(&set.name)))
+        let is_replica = donor_server.map(|server| !server.channels.is_empty());
+        let is_replica = is_replica.ok_or_else(|| {
+            ChangeFailure::OutcomeUnknown(format!(
+                "{} does not respond now",
+                donor.pod_name(&set.name)
+            ))
         })?;
-        let task = Renewal::Copy {
-            mark,
-            is_primary: !replicates,
+
+        let task = ReseedTask::Copy {
+            operation_id,
+            is_donor_primary: !is_replica,
         };
         let helper = self
-            .template(set)
-            .renewer(ordinal, placed(seen, ordinal), datadir, task)
-            .map_err(Denied::Refused)?;
+            .helper_template(set)
+            .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
+            .map_err(ChangeFailure::Rejected)?;
+
         let seed_donor = SeedDonor {
             api: self.api,
-            pod: PodRef::of(set, donor),
-            ip: address(seen, donor)?,
-            member_traffic: MemberTraffic::of(seen),
+            pod: PodRef::for_member(set, donor),
+            ip: donor_ip(snapshot, donor)?,
+            member_traffic: MemberTraffic::from_snapshot(snapshot),
             datadir,
-            replicates,
-            source_file: source_file(seen, donor),
+            is_replica,
+            master_info_file: master_info_file_name(snapshot, donor),
         };
-        self.send(set, &seed_donor, &helper, dry_run).await
+        self.copy_to_helper(set, &seed_donor, &helper, dry_run)
+            .await
     }
 
-    /// Has a server send its data to a helper pod.
-    async fn send(
+    /// Makes a server send its data to a helper pod.
+    async fn copy_to_helper(
         &self,
         set: &StatefulSet,
         seed_donor: &SeedDonor<'_>,
         helper: &Helper,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let Some(pods) = self
-            .helpers(set, std::slice::from_ref(helper), dry_run)
+    ) -> Result<(), ChangeFailure> {
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(helper), dry_run)
             .await?
         else {
             return Ok(());
         };
-        // A primary may still know what it replicated from: a former primary without an account needs that.
-        let follows = if seed_donor.replicates {
-            Some(seed_donor.follows().await?)
+
+        // A primary may still know what it replicated from: a former primary without an account
+        // needs that.
+        let master_info = if seed_donor.is_replica {
+            Some(seed_donor.read_master_info().await?)
         } else {
-            seed_donor.follows().await.ok()
+            seed_donor.read_master_info().await.ok()
         };
-        done(
-            pods.beside(helper, |taker| {
-                seed_donor.give(taker, &set.namespace, follows.as_ref())
-            })
-            .await,
-            &helper.ordinal.pod(&set.name),
+        check_copy_log(
+            runner
+                .run_to_completion(helper, |receiver_pod| {
+                    seed_donor.send_data(receiver_pod, &set.namespace, master_info.as_ref())
+                })
+                .await,
+            &helper.ordinal.pod_name(&set.name),
         )
     }
 
-    /// Replaces the old data by that copy, or deletes the copy (`mark` is `None`).
-    pub(super) async fn place(
+    /// Replaces the data of a replica by the staged copy, or deletes that copy if `mark` is `None`.
+    pub(super) async fn install_or_discard_copy(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         datadir: &str,
         mark: Option<&str>,
         dry_run: bool,
-    ) -> Result<(), Denied> {
-        let set = &seen.objects.stateful_set;
-        let task = mark.map_or(Renewal::Discard, |mark| Renewal::Place { mark });
+    ) -> Result<(), ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        let task = mark.map_or(ReseedTask::Discard, |operation_id| ReseedTask::Install {
+            operation_id,
+        });
         let helper = self
-            .template(set)
-            .renewer(ordinal, placed(seen, ordinal), datadir, task)
-            .map_err(Denied::Refused)?;
+            .helper_template(set)
+            .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
+            .map_err(ChangeFailure::Rejected)?;
+
         if mark.is_some() && !dry_run {
-            self.is_parked(seen, ordinal).await?;
+            self.ensure_parked(snapshot, ordinal).await?;
         }
-        let Some(pods) = self
-            .helpers(set, std::slice::from_ref(&helper), dry_run)
+
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
             .await?
         else {
             return Ok(());
         };
-        let log = pods.beside(&helper, |_| std::future::ready(Ok(()))).await;
-        done(log, &ordinal.pod(&set.name))
+        let log = runner
+            .run_to_completion(&helper, |_| std::future::ready(Ok(())))
+            .await;
+        check_copy_log(log, &ordinal.pod_name(&set.name))
     }
 }
 
-/// The address of the pod that is copied.
-fn address(seen: &Snapshot, donor: Ordinal) -> Result<&str, Denied> {
-    let ip = seen
+fn donor_ip(snapshot: &Snapshot, donor: Ordinal) -> Result<&str, ChangeFailure> {
+    let ip = snapshot
         .members
         .get(&donor)
         .and_then(|member| member.pod.as_ref())
         .and_then(|pod| pod.ip.as_deref());
-    ip.ok_or_else(|| Denied::Lost(format!("{} has no IP address now", seen.pod_name(donor))))
+    ip.ok_or_else(|| {
+        ChangeFailure::OutcomeUnknown(format!(
+            "{} has no IP address now",
+            snapshot.pod_name(donor)
+        ))
+    })
 }
 
-/// The result of a helper that takes, moves or deletes a copy.
-fn done(log: Result<String, Why>, pod: &str) -> Result<(), Denied> {
-    let failed = |why: String| Denied::Refused(format!("the copy for {pod} failed: {why}"));
-    finished(&log.map_err(|why| failed(why.to_string()))?).map_err(failed)
+/// Checks the log of a helper that receives, installs or deletes a copy.
+fn check_copy_log(log: Result<String, Why>, pod: &str) -> Result<(), ChangeFailure> {
+    let failed = |why: String| ChangeFailure::Rejected(format!("the copy for {pod} failed: {why}"));
+    confirm_seed_finished(&log.map_err(|why| failed(why.to_string()))?).map_err(failed)
 }
 
 /// The server that is copied.
@@ -222,88 +259,94 @@ struct SeedDonor<'a> {
     ip: &'a str,
     member_traffic: MemberTraffic,
     datadir: &'a str,
-    /// Whether it has a replication source, which the copy gets as well.
-    replicates: bool,
-    source_file: String,
+    /// Whether the donor has a replication source, which the copy then gets as well.
+    is_replica: bool,
+    master_info_file: String,
 }
 
 impl SeedDonor<'_> {
-    fn script(&self, settings: &[(&str, &str)], call: &str) -> String {
-        in_pod::script(
+    fn build_script(&self, settings: &[(&str, &str)], call: &str) -> String {
+        in_pod::build_sql_script(
             self.api,
             &[
-                &[("home", self.datadir), ("source_file", &self.source_file)],
+                &[
+                    ("home", self.datadir),
+                    ("source_file", &self.master_info_file),
+                ],
                 settings,
             ]
             .concat(),
-            &[FOLLOW, COPY, DONOR],
+            &[MASTER_INFO_SCRIPT, PHYSICAL_COPY_SCRIPT, DONOR_SCRIPT],
             call,
         )
     }
 
-    async fn follows(&self) -> Result<Follows, Denied> {
-        follows(
+    async fn read_master_info(&self) -> Result<MasterInfo, ChangeFailure> {
+        read_master_info(
             self.api,
             &self.pod,
-            &self.script(&[], "is_in_one_place\nfollows"),
+            &self.build_script(&[], "is_in_one_place\nfollows"),
         )
         .await
     }
 
-    /// Sends first the replication source, then the data. The log of the receiving helper shows whether everything has arrived.
-    async fn give(
+    /// Sends first the replication source, then the data. The log of the receiving helper shows
+    /// whether everything has arrived.
+    async fn send_data(
         &self,
-        taker: Pod,
+        receiver_pod: Pod,
         namespace: &str,
-        follows: Option<&Follows>,
+        master_info: Option<&MasterInfo>,
     ) -> Result<(), Why> {
         let to = PodRef {
             namespace: namespace.to_owned(),
-            name: taker.name.clone(),
-            container: CONTAINER.to_owned(),
+            name: receiver_pod.name.clone(),
+            container: HELPER_CONTAINER.to_owned(),
         };
-        let ip = taker
+        let ip = receiver_pod
             .ip
-            .ok_or_else(|| Why::Failed(format!("{} has no IP address", taker.name)))?;
-        if let Some(follows) = follows {
-            write_source_file(self.api, &to, self.datadir, follows).await?;
+            .ok_or_else(|| Why::Failed(format!("{} has no IP address", receiver_pod.name)))?;
+        if let Some(master_info) = master_info {
+            write_master_info(self.api, &to, self.datadir, master_info).await?;
         }
 
-        let sender = Side {
+        let sender = RelayEndpoint {
             pod: &self.pod,
             ip: self.ip,
-            script: self.script(&[], "give"),
+            script: self.build_script(&[], "give"),
         };
-        let receiver = Side {
+        let receiver = RelayEndpoint {
             pod: &to,
             ip: &ip,
-            script: in_pod::plain_script(
+            script: in_pod::build_plain_script(
                 &[("datadir", self.datadir)],
-                &[RECEIVE_SEED],
+                &[RECEIVE_SEED_SCRIPT],
                 "unpack_copy",
             ),
         };
-        match relay(self.api, self.member_traffic, &sender, &receiver).await {
+        match relay_between_pods(self.api, self.member_traffic, &sender, &receiver).await {
             Ok(_) | Err(RelayError::Disconnected(_)) => Ok(()),
             Err(RelayError::Failed(why)) => Err(why),
         }
     }
 }
 
-/// Writes the file to the directory of the copy, before the copy arrives.
-async fn write_source_file(
+/// Writes `master.info` to the directory of the copy, before the copy arrives.
+async fn write_master_info(
     api: &Api,
     to: &PodRef,
     datadir: &str,
-    follows: &Follows,
+    master_info: &MasterInfo,
 ) -> Result<(), Why> {
-    let size = follows.file().len().to_string();
+    let size = master_info.as_bytes().len().to_string();
     let settings = [("datadir", datadir), ("size", &size)];
     let mut script =
-        in_pod::plain_script(&settings, &[RECEIVE_SEED], "write_source_file").into_bytes();
-    script.extend_from_slice(follows.file());
-    run(api, to, &script, FOLLOWS)
+        in_pod::build_plain_script(&settings, &[RECEIVE_SEED_SCRIPT], "write_source_file")
+            .into_bytes();
+    script.extend_from_slice(master_info.as_bytes());
+
+    run_script(api, to, &script, MASTER_INFO_TIMEOUT)
         .await
         .map(drop)
-        .map_err(|broken| broken.why(&to.name))
+        .map_err(|error| error.into_why(&to.name))
 }

@@ -1,56 +1,55 @@
-//! Changes in a running server.
+//! Changes the settings of a running server.
 
 use std::time::Duration;
 
-pub(super) use crate::api::sql::connection::Connection;
-use crate::api::writes::Denied;
+pub(super) use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 
-use super::events::disable;
-use super::in_pod::{run, script};
+use super::events::disable_events;
+use super::in_pod::{build_sql_script, run_script};
 
 /// The time limit for `mariadb-upgrade`, which checks every table.
-const CONVERSION: Duration = Duration::from_secs(1800);
-/// `SET GLOBAL read_only` waits for clients that hold tables by `LOCK TABLES`, and all other writes wait for it. So it gives up early
-/// (error 1205): before this program stops waiting, so that it does not take effect later.
-pub(super) const BRIEFLY: &str = "SET SESSION lock_wait_timeout = 3";
-/// How long such a statement may still take effect after its response was lost.
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1800);
+/// Limits how long `SET GLOBAL read_only` waits for clients that hold tables by `LOCK TABLES`,
+/// because all other writes wait behind it. It gives up (error 1205) before this program stops
+/// waiting, so that it cannot take effect later.
+pub(super) const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 3";
+/// How long `SET GLOBAL read_only` may still take effect after its response was lost.
 pub(super) const READ_ONLY_DELAY: Duration = Duration::from_secs(3);
 /// The time limit for a connection and a few statements.
-const OPENING: Duration = Duration::from_secs(20);
+const STATEMENTS_TIMEOUT: Duration = Duration::from_secs(20);
 
-const CONVERT: &str = include_str!("convert.sh");
+const UPGRADE_SCRIPT: &str = include_str!("convert.sh");
 
 /// Runs `mariadb-upgrade` in the database container of `pod`. It can be repeated without harm.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn convert(api: &Api, pod: &PodRef, datadir: &str) -> Result<(), Denied> {
-    let script = script(api, &[("home", datadir)], &[CONVERT], "convert");
-    let converted = run(api, pod, script.as_bytes(), CONVERSION).await;
-    converted
+pub(super) async fn run_mariadb_upgrade(
+    api: &Api,
+    pod: &PodRef,
+    datadir: &str,
+) -> Result<(), ChangeFailure> {
+    let script = build_sql_script(api, &[("home", datadir)], &[UPGRADE_SCRIPT], "convert");
+    let result = run_script(api, pod, script.as_bytes(), UPGRADE_TIMEOUT).await;
+    result
         .map(drop)
-        .map_err(|broken| broken.denied(&format!("mariadb-upgrade in {}", pod.name)))
+        .map_err(|error| error.into_change_failure(&format!("mariadb-upgrade in {}", pod.name)))
 }
 
-/// Makes the server of `pod` writable.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<(), Denied> {
-    told(api, pod, &["SET GLOBAL read_only = OFF"]).await
+pub(super) async fn make_writable(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    execute_idempotent(api, pod, &["SET GLOBAL read_only = OFF"]).await
 }
 
 /// Sets `pc.weight` of the Galera member in `pod`.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn set_weight(api: &Api, pod: &PodRef, weight: u32) -> Result<(), Denied> {
+pub(super) async fn set_galera_weight(
+    api: &Api,
+    pod: &PodRef,
+    weight: u32,
+) -> Result<(), ChangeFailure> {
     let by_options = format!("SET GLOBAL wsrep_provider_options = 'pc.weight={weight}'");
-    match told(api, pod, &[by_options]).await {
+    match execute_idempotent(api, pod, &[by_options]).await {
         // With the plugin wsrep-provider, each option is a variable of its own (seen on 11.8).
-        Err(Denied::Refused(error)) if error.starts_with("1210 ") => {
-            told(
+        Err(ChangeFailure::Rejected(error)) if error.starts_with("1210 ") => {
+            execute_idempotent(
                 api,
                 pod,
                 &[format!("SET GLOBAL wsrep_provider_pc_weight = {weight}")],
@@ -61,12 +60,13 @@ pub(super) async fn set_weight(api: &Api, pod: &PodRef, weight: u32) -> Result<(
     }
 }
 
-/// Sets how long the server of `pod` waits for the acknowledgement of a replica.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn acknowledge(api: &Api, pod: &PodRef, milliseconds: u64) -> Result<(), Denied> {
-    told(
+/// Sets how long the server of `pod` waits for the acknowledgement of a semi-sync replica.
+pub(super) async fn set_semi_sync_timeout(
+    api: &Api,
+    pod: &PodRef,
+    milliseconds: u64,
+) -> Result<(), ChangeFailure> {
+    execute_idempotent(
         api,
         pod,
         &[&format!(
@@ -76,56 +76,54 @@ pub(super) async fn acknowledge(api: &Api, pod: &PodRef, milliseconds: u64) -> R
     .await
 }
 
-/// Makes the server of `pod` read-only, because another one is the primary.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn demote(api: &Api, pod: &PodRef) -> Result<(), Denied> {
-    in_time(async {
-        let mut connection = Connection::open(api, pod).await?;
-        connection.tell(BRIEFLY).await?;
-        connection.tell("SET GLOBAL read_only = ON").await?;
-        disable(&mut connection).await;
-        connection.end();
+/// Makes a former primary read-only, and disables its scheduled events.
+pub(super) async fn demote_server(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    with_statements_timeout(async {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        connection.execute(SHORT_LOCK_WAIT_SQL).await?;
+        connection.execute("SET GLOBAL read_only = ON").await?;
+        disable_events(&mut connection).await;
+        connection.close();
         Ok(())
     })
     .await
 }
 
-/// Makes the server of `pod` read-only.
-///
-/// # Errors
-/// [`Denied`].
-pub(super) async fn close(api: &Api, pod: &PodRef) -> Result<(), Denied> {
-    told(api, pod, &[BRIEFLY, "SET GLOBAL read_only = ON"]).await
+pub(super) async fn make_read_only(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    execute_idempotent(
+        api,
+        pod,
+        &[SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"],
+    )
+    .await
 }
 
 /// Runs statements that can be repeated without harm, up to the first that fails.
-pub(super) async fn told(
+pub(super) async fn execute_idempotent(
     api: &Api,
     pod: &PodRef,
     statements: &[impl AsRef<str>],
-) -> Result<(), Denied> {
-    in_time(async {
-        let mut connection = Connection::open(api, pod).await?;
+) -> Result<(), ChangeFailure> {
+    with_statements_timeout(async {
+        let mut connection = SqlConnection::open(api, pod).await?;
         for statement in statements {
-            connection.tell(statement.as_ref()).await?;
+            connection.execute(statement.as_ref()).await?;
         }
-        connection.end();
+        connection.close();
         Ok(())
     })
     .await
 }
 
-/// The result of `telling`, with a time limit.
-pub(super) async fn in_time(
-    telling: impl Future<Output = Result<(), Denied>>,
-) -> Result<(), Denied> {
-    match tokio::time::timeout(OPENING, telling).await {
-        Ok(told) => told,
-        Err(_) => Err(Denied::Lost(format!(
+/// Runs a few SQL statements with a time limit. After a timeout, their outcome is unknown.
+pub(super) async fn with_statements_timeout(
+    work: impl Future<Output = Result<(), ChangeFailure>>,
+) -> Result<(), ChangeFailure> {
+    match tokio::time::timeout(STATEMENTS_TIMEOUT, work).await {
+        Ok(result) => result,
+        Err(_) => Err(ChangeFailure::OutcomeUnknown(format!(
             "no response within {} s",
-            OPENING.as_secs()
+            STATEMENTS_TIMEOUT.as_secs()
         ))),
     }
 }

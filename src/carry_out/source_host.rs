@@ -1,95 +1,103 @@
-//! Finds the host name by which a replica can log in to its new source, by trying it from the pod of
-//! the replica with its account and TLS options.
+//! Finds the host name by which a replica can log in to its new source, by trying it from the pod
+//! of the replica with its account and TLS options.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::api::script::{CLIENT, quoted};
+use crate::api::script::{CLIENT_SHELL_FUNCTIONS, shell_quote};
 use crate::api::{Api, PodRef};
-use crate::decide::operation::formation::server;
-use crate::decide::operation::primary_move::logins::{FailedLogin, pod_host_names};
+use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::operation::primary::primary_move::logins::{FailedReplicaLogin, pod_host_names};
 use crate::model::names::Ordinal;
 use crate::model::replica_login::{LOGIN_STATEMENTS, LoginError, ReplicaLogin};
+use crate::model::replication_source::service_for_host;
 use crate::model::snapshot::Snapshot;
-use crate::model::source::service_at;
 
-use super::follow::Follows;
-use super::in_pod::{plain_script, printed};
+use super::in_pod::{build_plain_script, run_script_for_text};
+use super::replication_source::MasterInfo;
 
-const TRY_SOURCE: &str = include_str!("try_source.sh");
+const TRY_SOURCE_SCRIPT: &str = include_str!("try_source.sh");
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The value for `MASTER_HOST`.
 pub(super) struct SourceHost {
     pub(super) name: String,
-    /// It names a Service that does not lead to the source yet.
-    pub(super) awaits_service: bool,
+    /// Whether `name` is that of a Service that does not lead to the source yet.
+    pub(super) needs_repointed_service: bool,
 }
 
 /// A connection that a replica will make.
 pub(super) struct PlannedLogin<'a> {
     pub(super) api: &'a Api,
-    pub(super) seen: &'a Snapshot,
+    pub(super) snapshot: &'a Snapshot,
     pub(super) replica: Ordinal,
     pub(super) source: Ordinal,
-    pub(super) account: &'a Follows,
+    pub(super) account: &'a MasterInfo,
 }
 
 impl PlannedLogin<'_> {
-    /// A name of the pod if one works. Otherwise the Service that the account uses now, if it is
-    /// among `services`, which will select the source: a certificate may have no other name.
-    pub(super) async fn find_host(&self, services: &[String]) -> Result<SourceHost, FailedLogin> {
-        let current = self.account.source().map_or("", |(host, _)| host);
-        let names = pod_host_names(self.seen, current, self.source);
-        let failed = |error| FailedLogin {
+    /// Finds a host name by which the replica can log in to its source. A name of the pod is
+    /// preferred. Otherwise it is the Service that the account uses now, if that is among
+    /// `services`, which will select the source: a certificate may have no other name.
+    pub(super) async fn find_host(
+        &self,
+        services: &[String],
+    ) -> Result<SourceHost, FailedReplicaLogin> {
+        let current_host = self.account.host_and_port().map_or("", |(host, _)| host);
+        let names = pod_host_names(self.snapshot, current_host, self.source);
+        let failed = |error| FailedReplicaLogin {
             replica: self.replica,
-            host: names.first().map_or(current, String::as_str).to_owned(),
+            host: names
+                .first()
+                .map_or(current_host, String::as_str)
+                .to_owned(),
             error,
         };
-        let found = |name: &str, awaits_service| SourceHost {
+        let source_host = |name: &str, needs_repointed_service| SourceHost {
             name: name.to_owned(),
-            awaits_service,
+            needs_repointed_service,
         };
-        let Some((usual, others)) = names.split_first() else {
+
+        let Some((usual_name, others)) = names.split_first() else {
             return Err(failed(LoginError::Unknown(
                 "the pod has no DNS name".to_owned(),
             )));
         };
 
-        let error = match self.log_in_to_source(usual, true).await {
-            Ok(_) => return Ok(found(usual, false)),
+        let error = match self.log_in_to_source(usual_name, true).await {
+            Ok(_) => return Ok(source_host(usual_name, false)),
             Err(error) if error.depends_on_host_name() => error,
             Err(error) => return Err(failed(error)),
         };
         let logins = join_all(others.iter().map(|name| self.log_in_to_source(name, true))).await;
         if let Some((name, _)) = others.iter().zip(logins).find(|(_, login)| login.is_ok()) {
-            return Ok(found(name, false));
+            return Ok(source_host(name, false));
         }
 
-        let service = service_at(self.seen, current);
+        let service = service_for_host(self.snapshot, current_host);
         if service.is_none_or(|service| !services.contains(&service.name)) {
             return Err(failed(error));
         }
-        // The Service leads to the old primary until it is moved. So the name is verified there, and
-        // the account on the new primary, which must present the same certificate.
+        // The Service leads to the old primary until it is moved. So the name is verified there,
+        // and the account on the new primary, which must present the same certificate.
         let (direct, by_service) = tokio::join!(
-            self.log_in_to_source(usual, false),
-            self.log_in(current, true)
+            self.log_in_to_source(usual_name, false),
+            self.log_in(current_host, true)
         );
         match (direct.map_err(failed)?, by_service) {
-            (direct, Ok(login)) if login.certificate == direct.certificate => {
-                Ok(found(current, login.server_id != direct.server_id))
-            }
+            (direct, Ok(login)) if login.certificate_validity == direct.certificate_validity => Ok(
+                source_host(current_host, login.server_id != direct.server_id),
+            ),
             // After a failure of the primary, the Service leads nowhere.
-            (_, Err(other)) if !other.depends_on_host_name() => Ok(found(current, true)),
+            (_, Err(other)) if !other.depends_on_host_name() => Ok(source_host(current_host, true)),
             _ => Err(failed(error)),
         }
     }
 
     async fn log_in_to_source(&self, host: &str, verify: bool) -> Result<ReplicaLogin, LoginError> {
         let login = self.log_in(host, verify).await?;
-        match server(self.seen, self.source) {
+        match responding_server(self.snapshot, self.source) {
             Some(source) if source.server_id != login.server_id => {
                 Err(LoginError::OtherServer(login.server_id))
             }
@@ -97,21 +105,22 @@ impl PlannedLogin<'_> {
         }
     }
 
-    /// `verify`: the certificate of the server is verified if the account's options say so.
+    /// Logs in to `host` from the pod of the replica. With `verify`, the certificate of the server
+    /// is verified if the account's options require that.
     async fn log_in(&self, host: &str, verify: bool) -> Result<ReplicaLogin, LoginError> {
         let (options, password) = self
             .account
             .client_options(host, verify)
             .ok_or_else(|| LoginError::Unknown("master.info cannot be read".to_owned()))?;
-        let arguments: Vec<String> = options.iter().map(|option| quoted(option)).collect();
-        let script = plain_script(
+        let arguments: Vec<String> = options.iter().map(|option| shell_quote(option)).collect();
+        let script = build_plain_script(
             &[("password", password), ("statements", LOGIN_STATEMENTS)],
-            &[CLIENT, TRY_SOURCE],
+            &[CLIENT_SHELL_FUNCTIONS, TRY_SOURCE_SCRIPT],
             &format!("try_source {}", arguments.join(" ")),
         );
 
-        let pod = PodRef::of(&self.seen.objects.stateful_set, self.replica);
-        let output = printed(self.api, &pod, &script, LOGIN_TIMEOUT).await;
+        let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, self.replica);
+        let output = run_script_for_text(self.api, &pod, &script, LOGIN_TIMEOUT).await;
         ReplicaLogin::parse(&output.map_err(|why| LoginError::Unknown(why.to_string()))?)
     }
 }

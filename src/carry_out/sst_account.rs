@@ -1,46 +1,55 @@
-//! Tests the SST account before a member is rebuilt: without a state transfer the member would stay down.
+//! Tests the SST account before a member is rebuilt: without a state transfer the member would stay
+//! down.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::api::script::{CLIENT, append};
+use crate::api::script::{CLIENT_SHELL_FUNCTIONS, append_minified};
 use crate::api::{Api, PodRef};
 use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::rebuild::{account_rejected, donors_with_account};
+use crate::decide::operation::rebuild::{donors_using_sst_account, sst_login_refusal};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::in_pod::{DONE, run, settings};
+use super::in_pod::{DONE_LINE, run_script, script_variables};
 
-/// The refusal, if a possible donor for `member` rejects the login. A donor that does not respond is no reason to refuse.
-pub(super) async fn rejected(
+/// Returns a refusal if a possible donor for `member` rejects the login of the SST account. A donor
+/// that does not respond is no reason to refuse.
+pub(super) async fn sst_account_refusal(
     api: &Api,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
     member: Ordinal,
     limit: Duration,
 ) -> Option<Refusal> {
-    let mut script = settings(&[("given_user", ""), ("given", "")]);
-    [CLIENT, include_str!("sst_account.sh")]
-        .iter()
-        .for_each(|functions| append(&mut script, functions));
+    let mut script = script_variables(&[("given_user", ""), ("given", "")]);
+    append_minified(&mut script, CLIENT_SHELL_FUNCTIONS);
+    append_minified(&mut script, include_str!("sst_account.sh"));
     script.push_str("sst_account\n--go\n");
-    let logins = donors_with_account(seen, member).map(|donor| {
-        let (pod, script) = (seen.pod_name(donor), script.as_bytes());
-        let container = seen.objects.stateful_set.layout.container.clone();
-        let place = PodRef {
-            namespace: seen.target.namespace.clone(),
+
+    let logins = donors_using_sst_account(snapshot, member).map(|donor| {
+        let pod = snapshot.pod_name(donor);
+        let script = script.as_bytes();
+        let container = snapshot
+            .objects
+            .stateful_set
+            .layout
+            .server_container
+            .clone();
+        let pod_ref = PodRef {
+            namespace: snapshot.target.namespace.clone(),
             name: pod.clone(),
             container,
         };
         async move {
-            let output = run(api, &place, script, limit).await.ok()?;
+            let output = run_script(api, &pod_ref, script, limit).await.ok()?;
             let output = String::from_utf8_lossy(&output);
             let error = output
                 .lines()
-                .find(|line| !line.is_empty() && *line != DONE)?;
-            Some(account_rejected(&pod, error))
+                .find(|line| !line.is_empty() && *line != DONE_LINE)?;
+            Some(sst_login_refusal(&pod, error))
         }
     });
+
     join_all(logins).await.into_iter().flatten().next()
 }

@@ -1,4 +1,4 @@
-//! `can-stop`.
+//! Arguments of `can-stop`.
 
 use clap::Args;
 
@@ -6,8 +6,9 @@ use super::pod_name::PodName;
 
 /// Check whether a pod, node or zone can be stopped now
 ///
-/// Checks quorum and weights of the other members, the roles (primary, donor, joiner), members that are already down, whether the
-/// member would return by IST or SST, volumes on the node, and PodDisruptionBudgets. A yes requires two checks 8 seconds apart.
+/// Checks quorum and weights of the other members, the roles (primary, donor, joiner), members that
+/// are already down, whether the member would return by IST or SST, volumes on the node, and
+/// PodDisruptionBudgets. A yes requires two checks 8 seconds apart.
 ///
 /// Exit codes: 0 yes, 5 no, 4 a required fact could not be read, 8 a permission is missing.
 #[derive(Args, Clone, Debug)]

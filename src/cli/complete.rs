@@ -1,41 +1,43 @@
-//! What may stand at the cursor of a command line that is being typed.
+//! Shell completion: which words are possible at the cursor of a partial command line.
 //!
-//! This walks the clap command itself: clap's parser requires a complete line, and its completer knows only fixed values.
+//! This module walks the clap command itself, because clap's parser requires a complete line, and
+//! its completer knows only fixed values.
 
 use std::ffi::OsString;
 use std::path::Path;
 
 use clap::{Arg, ArgAction, Command, CommandFactory as _, FromArgMatches as _, Parser, ValueHint};
 
-use super::Request;
+use super::CommandLine;
 use super::global::ConnectionArgs;
 
-/// One word to offer, and what it means.
+/// A word that shell completion offers, with its description.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Suggestion {
     pub word: String,
-    pub meaning: String,
+    pub description: String,
 }
 
 impl Suggestion {
-    pub fn new(word: impl Into<String>, meaning: impl Into<String>) -> Self {
+    pub fn new(word: impl Into<String>, description: impl Into<String>) -> Self {
         Self {
             word: word.into(),
-            meaning: meaning.into(),
+            description: description.into(),
         }
     }
 }
 
-/// Names that only the kubeconfig, the API server or the catalogue of findings knows.
+/// A kind of name to complete, which is looked up in the kubeconfig, the API server or the
+/// catalogue of findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Names {
+pub enum NameKind {
     Contexts,
     KubeconfigClusters,
     KubeconfigUsers,
     Namespaces,
-    /// `NAME`, `sts/NAME`, `mariadb/NAME`.
+    /// MariaDB clusters, as `NAME`, `sts/NAME` or `mariadb/NAME`.
     Clusters,
-    /// `POD`, `pod/POD`.
+    /// Pods, as `POD` or `pod/POD`.
     Pods,
     Nodes,
     /// Codes of findings and exit codes.
@@ -46,33 +48,34 @@ pub enum Names {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExpectedWord {
     Words(Vec<Suggestion>),
-    Names(Names),
+    Names(NameKind),
     Files,
-    /// Free text.
-    Nothing,
+    FreeText,
 }
 
-/// A command line up to the cursor, understood.
+/// What completion knows after parsing a command line up to the cursor.
 #[derive(Clone, Debug)]
 pub struct CursorContext {
-    pub what: ExpectedWord,
-    /// What is there of the word already; after `--flag=` only what follows.
-    pub begun: String,
-    /// The connection flags before it; `None`: they are invalid, so no API server is asked.
+    pub expected: ExpectedWord,
+    /// The part of the current word that is already typed. After `--flag=`, only the value.
+    pub prefix: String,
+    /// The connection flags before the cursor. `None` if they are invalid, so that no API server is
+    /// queried.
     pub connection: Option<ConnectionArgs>,
 }
 
-/// The name by which kubectl finds and runs us for `kubectl mariadb …`.
-pub const KUBECTLS_NAME: &str = "kubectl_complete-mariadb";
+/// The program name under which kubectl runs the plugin to complete `kubectl mariadb …`.
+pub const COMPLETION_PROGRAM_NAME: &str = "kubectl_complete-mariadb";
 
-/// The words to complete, if that is what the program was started for: by kubectl, or by a shell's script as `__complete`.
+/// The words to complete, if the program was started for completion: by kubectl, or by a shell
+/// script as `__complete`.
 #[must_use]
-pub fn asked(args: &[OsString]) -> Option<Vec<String>> {
+pub fn words_to_complete(args: &[OsString]) -> Option<Vec<String>> {
     let (program, words) = args.split_first()?;
     let words = match words.first().and_then(|word| word.to_str()) {
         _ if Path::new(program)
             .file_stem()
-            .is_some_and(|name| name == KUBECTLS_NAME) =>
+            .is_some_and(|name| name == COMPLETION_PROGRAM_NAME) =>
         {
             words
         }
@@ -87,24 +90,24 @@ pub fn asked(args: &[OsString]) -> Option<Vec<String>> {
     )
 }
 
-/// Which names an argument takes, by its id.
-const NAMES: &[(&str, Names)] = &[
-    ("context", Names::Contexts),
-    ("cluster", Names::KubeconfigClusters),
-    ("user", Names::KubeconfigUsers),
-    ("namespace", Names::Namespaces),
-    ("target", Names::Clusters),
-    ("pod", Names::Pods),
-    ("on", Names::Pods),
-    ("to", Names::Pods),
-    ("expected_primary", Names::Pods),
-    ("node", Names::Nodes),
-    ("code", Names::Codes),
+/// The kind of name that each argument takes, by the clap id of the argument.
+const NAME_KINDS_BY_ARG: &[(&str, NameKind)] = &[
+    ("context", NameKind::Contexts),
+    ("cluster", NameKind::KubeconfigClusters),
+    ("user", NameKind::KubeconfigUsers),
+    ("namespace", NameKind::Namespaces),
+    ("target", NameKind::Clusters),
+    ("pod", NameKind::Pods),
+    ("on", NameKind::Pods),
+    ("to", NameKind::Pods),
+    ("expected_primary", NameKind::Pods),
+    ("node", NameKind::Nodes),
+    ("code", NameKind::Codes),
 ];
 
 /// Arguments whose values cannot be listed.
 #[cfg(test)]
-const FREE: &[&str] = &[
+const FREE_TEXT_ARGS: &[&str] = &[
     "accept_data_loss",
     "current_replicas",
     "database",
@@ -152,86 +155,93 @@ const FREE: &[&str] = &[
 
 #[derive(Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
-struct OnlyConnection {
+struct ConnectionParser {
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
-/// Understands the words after the program's name; the last one is under the cursor.
+/// Parses the words after the program's name. The last word is the one under the cursor.
 #[must_use]
-pub fn place(words: &[String]) -> CursorContext {
-    let mut command = Request::command();
+pub fn parse_to_cursor(words: &[String]) -> CursorContext {
+    let mut command = CommandLine::command();
     command.build();
     let (last, before) = words
         .split_last()
         .map_or(("", words), |(last, before)| (last.as_str(), before));
-    let mut walk = Walk {
+
+    let mut parser = PartialLineParser {
         command: &command,
-        waiting: None,
+        pending_flag: None,
         flags: Vec::new(),
-        positionals: 0,
-        only_positionals: false,
+        positional_count: 0,
+        is_after_double_dash: false,
     };
-    before.iter().for_each(|word| walk.step(word));
-    let (what, begun) = walk.under_cursor(last);
+    for word in before {
+        parser.parse_word(word);
+    }
+
+    let (expected, prefix) = parser.expected_at_cursor(last);
     CursorContext {
-        what,
-        begun: begun.to_owned(),
-        connection: walk.connection(),
+        expected,
+        prefix: prefix.to_owned(),
+        connection: parser.connection_args(),
     }
 }
 
-/// How far the line has been understood.
-struct Walk<'a> {
+/// The state of parsing a partial command line, word by word.
+struct PartialLineParser<'a> {
     command: &'a Command,
     /// A flag whose value is the next word.
-    waiting: Option<&'a Arg>,
+    pending_flag: Option<&'a Arg>,
     /// Flags so far, with their values.
     flags: Vec<(&'a Arg, Option<String>)>,
-    positionals: usize,
-    /// After `--`.
-    only_positionals: bool,
+    positional_count: usize,
+    /// After `--`, every word is a positional argument.
+    is_after_double_dash: bool,
 }
 
-impl<'a> Walk<'a> {
-    fn step(&mut self, word: &str) {
-        if let Some(flag) = self.waiting.take() {
+impl<'a> PartialLineParser<'a> {
+    fn parse_word(&mut self, word: &str) {
+        if let Some(flag) = self.pending_flag.take() {
             self.flags.push((flag, Some(word.to_owned())));
-        } else if !self.only_positionals && word == "--" {
-            self.only_positionals = true;
-        } else if let Some(long) = word.strip_prefix("--").filter(|_| !self.only_positionals) {
-            self.long(long);
+        } else if !self.is_after_double_dash && word == "--" {
+            self.is_after_double_dash = true;
+        } else if let Some(long) = word
+            .strip_prefix("--")
+            .filter(|_| !self.is_after_double_dash)
+        {
+            self.parse_long_flag(long);
         } else if let Some(shorts) = word
             .strip_prefix('-')
-            .filter(|shorts| !self.only_positionals && !shorts.is_empty())
+            .filter(|shorts| !self.is_after_double_dash && !shorts.is_empty())
         {
-            self.shorts(shorts);
-        } else if let Some(verb) = self.verb(word) {
-            self.command = verb;
+            self.parse_short_flags(shorts);
+        } else if let Some(subcommand) = self.find_subcommand(word) {
+            self.command = subcommand;
         } else {
-            self.positionals += 1;
+            self.positional_count += 1;
         }
     }
 
-    fn verb(&self, word: &str) -> Option<&'a Command> {
-        if self.positionals > 0 {
+    fn find_subcommand(&self, word: &str) -> Option<&'a Command> {
+        if self.positional_count > 0 {
             None
         } else {
             self.command.find_subcommand(word)
         }
     }
 
-    fn long(&mut self, text: &str) {
+    fn parse_long_flag(&mut self, text: &str) {
         let (name, value) = text
             .split_once('=')
             .map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
-        if let Some(flag) = self.flag(name) {
-            self.seen(flag, value);
+        if let Some(flag) = self.find_long_flag(name) {
+            self.record_flag(flag, value);
         }
     }
 
-    /// `-A`, `-Al app=db`, `-nshop`, `-n=shop`.
-    fn shorts(&mut self, text: &str) {
+    /// Parses short flags such as `-A`, `-Al app=db`, `-nshop` or `-n=shop`.
+    fn parse_short_flags(&mut self, text: &str) {
         for (at, letter) in text.char_indices() {
             let Some(flag) = self
                 .command
@@ -240,89 +250,106 @@ impl<'a> Walk<'a> {
             else {
                 return;
             };
+
             if takes_value(flag) {
                 let rest = &text[at + letter.len_utf8()..];
                 let value = rest.strip_prefix('=').unwrap_or(rest);
-                return self.seen(flag, Some(value.to_owned()).filter(|_| !rest.is_empty()));
+                return self.record_flag(flag, Some(value.to_owned()).filter(|_| !rest.is_empty()));
             }
-            self.seen(flag, None);
+            self.record_flag(flag, None);
         }
     }
 
-    fn seen(&mut self, flag: &'a Arg, value: Option<String>) {
+    fn record_flag(&mut self, flag: &'a Arg, value: Option<String>) {
         if value.is_none() && takes_value(flag) && !flag.is_require_equals_set() {
-            self.waiting = Some(flag);
+            self.pending_flag = Some(flag);
         } else {
             self.flags.push((flag, value));
         }
     }
 
-    fn flag(&self, name: &str) -> Option<&'a Arg> {
+    fn find_long_flag(&self, name: &str) -> Option<&'a Arg> {
         self.command
             .get_arguments()
             .find(|arg| arg.get_long() == Some(name))
     }
 
-    fn under_cursor<'w>(&self, word: &'w str) -> (ExpectedWord, &'w str) {
-        if let Some(flag) = self.waiting {
-            return (values(flag), word);
+    fn expected_at_cursor<'w>(&self, word: &'w str) -> (ExpectedWord, &'w str) {
+        if let Some(flag) = self.pending_flag {
+            return (expected_value(flag), word);
         }
-        if word.starts_with('-') && !self.only_positionals {
+
+        if word.starts_with('-') && !self.is_after_double_dash {
             return match word
                 .strip_prefix("--")
                 .and_then(|long| long.split_once('='))
             {
-                Some((name, begun)) => {
-                    (self.flag(name).map_or(ExpectedWord::Nothing, values), begun)
-                }
-                None => (ExpectedWord::Words(self.flags_left()), word),
+                Some((name, prefix)) => (
+                    self.find_long_flag(name)
+                        .map_or(ExpectedWord::FreeText, expected_value),
+                    prefix,
+                ),
+                None => (ExpectedWord::Words(self.remaining_flags()), word),
             };
         }
-        if self.positionals == 0 && self.command.has_subcommands() {
-            return (ExpectedWord::Words(verbs(self.command)), word);
+
+        if self.positional_count == 0 && self.command.has_subcommands() {
+            return (
+                ExpectedWord::Words(subcommand_suggestions(self.command)),
+                word,
+            );
         }
+
         // The last positional may take many values.
-        let all: Vec<&Arg> = self.command.get_positionals().collect();
-        let many = |arg: &&&Arg| matches!(arg.get_action(), ArgAction::Append);
-        let next = all
-            .get(self.positionals)
-            .or_else(|| all.last().filter(many));
-        (next.map_or(ExpectedWord::Nothing, |arg| values(arg)), word)
+        let positionals: Vec<&Arg> = self.command.get_positionals().collect();
+        let takes_many = |arg: &&&Arg| matches!(arg.get_action(), ArgAction::Append);
+        let next = positionals
+            .get(self.positional_count)
+            .or_else(|| positionals.last().filter(takes_many));
+        (
+            next.map_or(ExpectedWord::FreeText, |arg| expected_value(arg)),
+            word,
+        )
     }
 
     /// Flags that may still be given.
-    fn flags_left(&self) -> Vec<Suggestion> {
-        let once = |arg: &Arg| !matches!(arg.get_action(), ArgAction::Append | ArgAction::Count);
-        let given = |arg: &Arg| {
+    fn remaining_flags(&self) -> Vec<Suggestion> {
+        let is_single_use =
+            |arg: &Arg| !matches!(arg.get_action(), ArgAction::Append | ArgAction::Count);
+        let is_given = |arg: &Arg| {
             self.flags
                 .iter()
                 .any(|(flag, _)| flag.get_id() == arg.get_id())
         };
-        let left = self
+
+        let remaining = self
             .command
             .get_arguments()
             .filter(|arg| !arg.is_hide_set())
-            .filter(|arg| !once(arg) || !given(arg));
-        left.filter_map(|arg| {
-            Some(Suggestion::new(
-                format!("--{}", arg.get_long()?),
-                meaning(arg.get_help()),
-            ))
-        })
-        .collect()
+            .filter(|arg| !is_single_use(arg) || !is_given(arg));
+        remaining
+            .filter_map(|arg| {
+                Some(Suggestion::new(
+                    format!("--{}", arg.get_long()?),
+                    first_help_line(arg.get_help()),
+                ))
+            })
+            .collect()
     }
 
-    /// The connection flags among those seen.
-    fn connection(&self) -> Option<ConnectionArgs> {
-        let ours = OnlyConnection::command();
-        let is_ours = |flag: &Arg| {
-            ours.get_arguments()
+    /// The connection flags among the flags parsed so far.
+    fn connection_args(&self) -> Option<ConnectionArgs> {
+        let connection_command = ConnectionParser::command();
+        let is_connection_flag = |flag: &Arg| {
+            connection_command
+                .get_arguments()
                 .any(|arg| arg.get_id() == flag.get_id())
         };
+
         let words = self
             .flags
             .iter()
-            .filter(|(flag, _)| is_ours(flag))
+            .filter(|(flag, _)| is_connection_flag(flag))
             .filter_map(|(flag, value)| {
                 let long = flag.get_long()?;
                 Some(
@@ -331,8 +358,12 @@ impl<'a> Walk<'a> {
                         .map_or_else(|| format!("--{long}"), |value| format!("--{long}={value}")),
                 )
             });
-        let matches = ours.clone().try_get_matches_from(words).ok()?;
-        OnlyConnection::from_arg_matches(&matches)
+
+        let matches = connection_command
+            .clone()
+            .try_get_matches_from(words)
+            .ok()?;
+        ConnectionParser::from_arg_matches(&matches)
             .ok()
             .map(|parsed| parsed.connection)
     }
@@ -342,33 +373,35 @@ fn takes_value(flag: &Arg) -> bool {
     flag.get_action().takes_values()
 }
 
-fn verbs(command: &Command) -> Vec<Suggestion> {
+fn subcommand_suggestions(command: &Command) -> Vec<Suggestion> {
     let shown = command.get_subcommands().filter(|verb| !verb.is_hide_set());
     shown
-        .map(|verb| Suggestion::new(verb.get_name(), meaning(verb.get_about())))
+        .map(|verb| Suggestion::new(verb.get_name(), first_help_line(verb.get_about())))
         .collect()
 }
 
-fn values(arg: &Arg) -> ExpectedWord {
+fn expected_value(arg: &Arg) -> ExpectedWord {
     let possible: Vec<Suggestion> = (arg.get_possible_values().iter())
         .filter(|value| !value.is_hide_set())
-        .map(|value| Suggestion::new(value.get_name(), meaning(value.get_help())))
+        .map(|value| Suggestion::new(value.get_name(), first_help_line(value.get_help())))
         .collect();
     if !possible.is_empty() {
         return ExpectedWord::Words(possible);
     }
+
     if !matches!(arg.get_value_hint(), ValueHint::Unknown | ValueHint::Other) {
         return ExpectedWord::Files;
     }
-    NAMES
+
+    NAME_KINDS_BY_ARG
         .iter()
         .find(|(id, _)| arg.get_id() == id)
-        .map_or(ExpectedWord::Nothing, |(_, names)| {
+        .map_or(ExpectedWord::FreeText, |(_, names)| {
             ExpectedWord::Names(*names)
         })
 }
 
-fn meaning(text: Option<&clap::builder::StyledStr>) -> String {
+fn first_help_line(text: Option<&clap::builder::StyledStr>) -> String {
     text.map(ToString::to_string)
         .unwrap_or_default()
         .lines()
@@ -378,159 +411,4 @@ fn meaning(text: Option<&clap::builder::StyledStr>) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(line: &str) -> CursorContext {
-        place(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
-    }
-
-    fn words(line: &str) -> Vec<String> {
-        match at(line).what {
-            ExpectedWord::Words(words) => {
-                words.into_iter().map(|candidate| candidate.word).collect()
-            }
-            other => panic!("{line}: {other:?}"),
-        }
-    }
-
-    #[test]
-    fn the_first_word_is_a_verb() {
-        assert!(words("").contains(&"status".to_owned()));
-        assert!(words("-n shop ").contains(&"status".to_owned()));
-        assert!(!words("").contains(&"__complete".to_owned()));
-        assert_eq!(at("").what, place(&[]).what);
-    }
-
-    #[test]
-    fn it_is_asked_by_name_or_by_the_first_word() {
-        let asked = |line: &str| asked(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
-        assert_eq!(
-            asked("/home/me/bin/kubectl_complete-mariadb status "),
-            Some(vec!["status".to_owned(), String::new()])
-        );
-        assert_eq!(asked("kubectl_complete-mariadb.exe"), Some(Vec::new()));
-        assert_eq!(
-            asked("kubectl-mariadb __complete sta"),
-            Some(vec!["sta".to_owned()])
-        );
-        assert_eq!(asked("kubectl-mariadb status __complete"), None);
-    }
-
-    #[test]
-    fn positionals_are_names() {
-        for line in [
-            "status ",
-            "status d",
-            "status -n shop ",
-            "status -o json d",
-            "-n shop status --no-exec ",
-            "status -- ",
-        ] {
-            assert_eq!(
-                at(line).what,
-                ExpectedWord::Names(Names::Clusters),
-                "{line}"
-            );
-        }
-        assert_eq!(at("explain M").what, ExpectedWord::Names(Names::Codes));
-        assert_eq!(at("status d").begun, "d");
-        assert_eq!(at("status db ").what, ExpectedWord::Nothing);
-        assert_eq!(at("no-such-verb ").what, ExpectedWord::Nothing);
-    }
-
-    #[test]
-    fn values_of_flags_are_known_in_every_form() {
-        for line in [
-            "status -n ",
-            "-n ",
-            "status --namespace ",
-            "status --namespace=sh",
-            "status -A -n ",
-        ] {
-            assert_eq!(
-                at(line).what,
-                ExpectedWord::Names(Names::Namespaces),
-                "{line}"
-            );
-        }
-        assert_eq!(at("status --namespace=sh").begun, "sh");
-        assert_eq!(at("--context ").what, ExpectedWord::Names(Names::Contexts));
-        assert_eq!(at("--kubeconfig ").what, ExpectedWord::Files);
-        assert_eq!(at("--token ").what, ExpectedWord::Nothing);
-        assert_eq!(
-            words("status -o "),
-            ["table", "wide", "json", "yaml", "jsonl", "name"]
-        );
-        assert_eq!(
-            words("status --fail-on="),
-            ["info", "warning", "error", "never"]
-        );
-        // Its value never is a word of its own.
-        assert_eq!(
-            at("status --insecure-skip-tls-verify ").what,
-            ExpectedWord::Names(Names::Clusters)
-        );
-    }
-
-    #[test]
-    fn flags_are_offered_once() {
-        let left = words("status --no-exec -n shop --as-group a -");
-        assert!(left.contains(&"--selector".to_owned()) && left.contains(&"--as-group".to_owned()));
-        assert!(
-            !left.contains(&"--no-exec".to_owned()) && !left.contains(&"--namespace".to_owned())
-        );
-    }
-
-    #[test]
-    fn connection_flags_before_the_cursor_are_obeyed() {
-        let read = at(
-            "-n shop status --context=prod --kubeconfig /k -Al app=db --as-group a --as-group b ",
-        );
-        let ConnectionArgs {
-            namespace,
-            context,
-            kubeconfig,
-            impersonate_groups,
-            ..
-        } = read.connection.unwrap();
-        assert_eq!(
-            (namespace.as_deref(), context.as_deref()),
-            (Some("shop"), Some("prod"))
-        );
-        assert_eq!(kubeconfig.as_deref(), Some(std::path::Path::new("/k")));
-        assert_eq!(impersonate_groups, ["a", "b"]);
-        for line in ["status -nshop ", "status -n=shop "] {
-            assert_eq!(
-                at(line).connection.unwrap().namespace.as_deref(),
-                Some("shop"),
-                "{line}"
-            );
-        }
-        assert!(at("status --request-timeout soon ").connection.is_none());
-    }
-
-    /// A new argument requires an entry in `NAMES` or in `FREE`, unless clap knows its values.
-    #[test]
-    fn every_argument_is_accounted_for() {
-        let mut command = Request::command();
-        command.build();
-        let mut left = vec![&command];
-        while let Some(command) = left.pop() {
-            left.extend(command.get_subcommands());
-            for arg in command
-                .get_arguments()
-                .filter(|arg| takes_value(arg) && !arg.is_hide_set())
-            {
-                let known = values(arg) != ExpectedWord::Nothing
-                    || FREE.iter().any(|id| arg.get_id() == id);
-                assert!(
-                    known,
-                    "completion does not know what {} of {} takes",
-                    arg.get_id(),
-                    command.get_name()
-                );
-            }
-        }
-    }
-}
+mod tests;

@@ -1,4 +1,4 @@
-//! `completion`.
+//! Arguments of `completion`.
 
 use clap::{Args, ValueEnum};
 
@@ -18,7 +18,7 @@ use clap::{Args, ValueEnum};
 /// KUBECTL_MARIADB_COMPLETION_TIMEOUT=500ms sets another limit.
 #[derive(Args, Clone, Copy, Debug)]
 #[command(verbatim_doc_comment)]
-pub struct Completion {
+pub struct CompletionArgs {
     /// Shell that loads the script
     #[arg(value_enum, required_unless_present = "install")]
     pub shell: Option<Shell>,

@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 
 use super::duration;
 use crate::api::flags::ConnectionFlags;
-use crate::api::log::Log;
+use crate::api::log::RequestLog;
 
 /// kubectl's connection flags; pod exec obeys them too.
 #[derive(Args, Clone, Debug, Default)]
@@ -69,7 +69,8 @@ pub struct ConnectionArgs {
     /// Time limit for each request to the API server; 0: no limit
     #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     pub request_timeout: Duration,
-    /// Log requests to stderr, without secrets: 6 with their duration, 7 also headers, 8 also responses, 9 complete responses
+    /// Log requests to stderr, without secrets: 6 with their duration, 7 also headers, 8 also
+    /// responses, 9 complete responses
     #[arg(
         short,
         long = "v",
@@ -84,31 +85,31 @@ pub struct ConnectionArgs {
     pub verbosity: u8,
     /// Takes the lines that `verbosity` selects.
     #[arg(skip)]
-    pub log: Log,
+    pub log: RequestLog,
 }
 
 impl From<&ConnectionArgs> for ConnectionFlags {
-    fn from(typed: &ConnectionArgs) -> Self {
-        let typed = typed.clone();
+    fn from(args: &ConnectionArgs) -> Self {
+        let args = args.clone();
         Self {
-            kubeconfig: typed.kubeconfig,
-            context: typed.context,
-            cluster: typed.cluster,
-            user: typed.user,
-            namespace: typed.namespace,
-            as_user: typed.impersonate,
-            as_groups: typed.impersonate_groups,
-            as_uid: typed.impersonate_uid,
-            token: typed.token,
-            server: typed.server,
-            tls_server_name: typed.tls_server_name,
-            insecure_skip_tls_verify: typed.insecure_skip_tls_verify,
-            certificate_authority: typed.certificate_authority,
-            client_certificate: typed.client_certificate,
-            client_key: typed.client_key,
-            request_timeout: Some(typed.request_timeout).filter(|limit| !limit.is_zero()),
-            unattended: false,
-            log: typed.log,
+            kubeconfig: args.kubeconfig,
+            context: args.context,
+            cluster: args.cluster,
+            user: args.user,
+            namespace: args.namespace,
+            as_user: args.impersonate,
+            as_groups: args.impersonate_groups,
+            as_uid: args.impersonate_uid,
+            token: args.token,
+            server: args.server,
+            tls_server_name: args.tls_server_name,
+            insecure_skip_tls_verify: args.insecure_skip_tls_verify,
+            certificate_authority: args.certificate_authority,
+            client_certificate: args.client_certificate,
+            client_key: args.client_key,
+            request_timeout: Some(args.request_timeout).filter(|limit| !limit.is_zero()),
+            is_unattended: false,
+            log: args.log,
         }
     }
 }
@@ -116,7 +117,7 @@ impl From<&ConnectionArgs> for ConnectionFlags {
 /// How the output is written.
 #[derive(Args, Clone, Copy, Debug)]
 #[command(next_help_heading = "Output")]
-pub struct Output {
+pub struct OutputArgs {
     /// Output format
     #[arg(
         short = 'o',
@@ -126,17 +127,17 @@ pub struct Output {
         value_enum,
         default_value_t
     )]
-    pub format: Format,
+    pub format: OutputFormat,
     /// Omit the header lines of tables
     #[arg(long, global = true)]
     pub no_headers: bool,
     /// When to use colours; NO_COLOR and CLICOLOR_FORCE are respected
     #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t)]
-    pub color: Colour,
+    pub color: ColourMode,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub enum OutputFormat {
     #[default]
     Table,
     Wide,
@@ -147,7 +148,7 @@ pub enum Format {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Colour {
+pub enum ColourMode {
     #[default]
     Auto,
     Always,

@@ -1,30 +1,31 @@
-//! The manual of each command, without its flags. `--help`, the man pages and `docs/commands.md` are made from it.
+//! The examples and exit codes of each command. `--help`, the man pages and `docs/commands.md` are
+//! generated from them.
 
 use clap::{Command, CommandFactory as _};
 
-use super::Request;
+use super::CommandLine;
 use crate::failure::Exit::{self, Declined, Forbidden, Refused, TimedOut, Unhealthy, Unobserved};
 
 /// The command that lists the options of all commands.
-pub const OPTIONS: &str = "options";
+pub const OPTIONS_COMMAND: &str = "options";
 
-/// Of one command.
+/// The examples and exit codes of one command.
 pub struct ManualPage {
     /// The words after `kubectl mariadb`.
     pub command: &'static str,
-    /// What an example does, and what is typed after `kubectl mariadb`.
+    /// For each example: its description, and the words after `kubectl mariadb`.
     pub examples: &'static [(&'static str, &'static str)],
-    /// How it can end, beside [`ALWAYS`].
-    pub exits: &'static [Exit],
+    /// The possible exit codes of the command, in addition to [`COMMON_EXITS`].
+    pub exit_codes: &'static [Exit],
 }
 
-/// How every command can end.
-pub const ALWAYS: [Exit; 4] = [Exit::Ok, Exit::Failed, Exit::Usage, Exit::Interrupted];
+/// The exit codes that every command can return.
+pub const COMMON_EXITS: [Exit; 4] = [Exit::Ok, Exit::Failed, Exit::Usage, Exit::Interrupted];
 
-/// How a command can end that changes a cluster, or creates pods.
-const CHANGES: &[Exit] = &[Unobserved, Refused, TimedOut, Declined, Forbidden];
+/// The additional exit codes of a command that changes a cluster or creates pods.
+const WRITE_COMMAND_EXITS: &[Exit] = &[Unobserved, Refused, TimedOut, Declined, Forbidden];
 
-pub const PAGES: &[ManualPage] = &[
+pub const MANUAL_PAGES: &[ManualPage] = &[
     ManualPage {
         command: "status",
         examples: &[
@@ -34,7 +35,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("One cluster: what is wrong, and what to do", "status db"),
         ],
-        exits: &[Unhealthy, Unobserved, Forbidden],
+        exit_codes: &[Unhealthy, Unobserved, Forbidden],
     },
     ManualPage {
         command: "wait",
@@ -48,7 +49,7 @@ pub const PAGES: &[ManualPage] = &[
                 "wait db --for=primary=db-0",
             ),
         ],
-        exits: &[TimedOut, Declined, Forbidden],
+        exit_codes: &[TimedOut, Declined, Forbidden],
     },
     ManualPage {
         command: "can-stop",
@@ -56,7 +57,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Can this pod be stopped now?", "can-stop db-2"),
             ("Can this node be drained now?", "can-stop --node n1"),
         ],
-        exits: &[Unobserved, Refused, Forbidden],
+        exit_codes: &[Unobserved, Refused, Forbidden],
     },
     ManualPage {
         command: "sql",
@@ -70,7 +71,7 @@ pub const PAGES: &[ManualPage] = &[
                 "sql db -e 'SELECT COUNT(*) FROM shop.orders' -o json",
             ),
         ],
-        exits: &[Unobserved, Refused, Declined, Forbidden],
+        exit_codes: &[Unobserved, Refused, Declined, Forbidden],
     },
     ManualPage {
         command: "galera grastate",
@@ -81,7 +82,7 @@ pub const PAGES: &[ManualPage] = &[
                 "galera grastate db --recover-positions",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "galera recover",
@@ -95,7 +96,7 @@ pub const PAGES: &[ManualPage] = &[
                 "galera recover db",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "galera bootstrap",
@@ -109,7 +110,7 @@ pub const PAGES: &[ManualPage] = &[
                 "galera bootstrap db-1",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "stop",
@@ -117,7 +118,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Stop all servers; no data is lost", "stop db"),
             ("Only show what would be done", "stop db --dry-run"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "start",
@@ -125,7 +126,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Start a cluster that was stopped with `stop`", "start db"),
             ("Only show what would be done", "start db --dry-run"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "suspend",
@@ -136,7 +137,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("Only show what would be done", "suspend db --dry-run"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "unsuspend",
@@ -147,7 +148,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("Only check whether that is safe", "unsuspend db --dry-run"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "upgrade",
@@ -158,7 +159,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("Then the others", "upgrade db --partition 0"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "restart",
@@ -166,7 +167,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Restart all pods, one at a time", "restart db"),
             ("Restart a pod whose server hangs", "restart db --pod db-2"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "switchover",
@@ -174,7 +175,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Only show what would be done", "switchover db --dry-run"),
             ("Make db-0 the primary", "switchover db --to db-0"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "failover",
@@ -188,7 +189,7 @@ pub const PAGES: &[ManualPage] = &[
                 "failover db --to db-2 --dry-run",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "scale",
@@ -199,7 +200,7 @@ pub const PAGES: &[ManualPage] = &[
                 "scale db --replicas 3",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "rebuild",
@@ -213,7 +214,7 @@ pub const PAGES: &[ManualPage] = &[
                 "rebuild db-2 --new-volume",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup create",
@@ -227,7 +228,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup create db --to pvc/backups/monday --method physical",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup schedule",
@@ -245,7 +246,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup schedule db --remove",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup list",
@@ -256,7 +257,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("Only their names", "backup list pvc/backups -o name"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup prune",
@@ -270,7 +271,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup prune pvc/backups --keep 1",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup logs",
@@ -281,7 +282,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("The same for a script", "backup logs db.sql -o json"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup show",
@@ -295,7 +296,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup show db --from pvc/backups/monday",
             ),
         ],
-        exits: &[Exit::Unhealthy, Exit::Unobserved, Exit::Forbidden],
+        exit_codes: &[Exit::Unhealthy, Exit::Unobserved, Exit::Forbidden],
     },
     ManualPage {
         command: "backup verify",
@@ -306,7 +307,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup verify db.sql --level start",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup extract",
@@ -320,7 +321,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup extract db.sql --to shop.sql -D shop -o json",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup errant",
@@ -334,7 +335,7 @@ pub const PAGES: &[ManualPage] = &[
                 "backup errant db-2 --to db-2-errant.sql -o json",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "restore",
@@ -348,7 +349,7 @@ pub const PAGES: &[ManualPage] = &[
                 "restore db --from db.sql",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "verify-data",
@@ -359,7 +360,7 @@ pub const PAGES: &[ManualPage] = &[
                 "verify-data db --timeout 30m",
             ),
         ],
-        exits: &[
+        exit_codes: &[
             Unhealthy, Unobserved, Refused, TimedOut, Declined, Forbidden,
         ],
     },
@@ -375,7 +376,7 @@ pub const PAGES: &[ManualPage] = &[
                 "pvc list db --inspect",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "pvc prune",
@@ -383,7 +384,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Delete PVCs left by a scale-in", "pvc prune db"),
             ("Only show what would be deleted", "pvc prune db --dry-run"),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "pvc expand",
@@ -394,7 +395,7 @@ pub const PAGES: &[ManualPage] = &[
                 "pvc expand db --size 2Gi --dry-run",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "operation list",
@@ -402,7 +403,7 @@ pub const PAGES: &[ManualPage] = &[
             ("The latest operation on each cluster", "operation list"),
             ("Without the header", "operation list --no-headers"),
         ],
-        exits: &[Forbidden],
+        exit_codes: &[Forbidden],
     },
     ManualPage {
         command: "operation show",
@@ -413,7 +414,7 @@ pub const PAGES: &[ManualPage] = &[
                 "operation show",
             ),
         ],
-        exits: &[Declined, Forbidden],
+        exit_codes: &[Declined, Forbidden],
     },
     ManualPage {
         command: "operation stop",
@@ -421,7 +422,7 @@ pub const PAGES: &[ManualPage] = &[
             ("Let it end after its current step", "operation stop db"),
             ("The same in another namespace", "operation stop db -n crm"),
         ],
-        exits: &[Declined, Forbidden],
+        exit_codes: &[Declined, Forbidden],
     },
     ManualPage {
         command: "operation resume",
@@ -435,7 +436,7 @@ pub const PAGES: &[ManualPage] = &[
                 "operation resume db --dry-run",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "operation abort",
@@ -446,7 +447,7 @@ pub const PAGES: &[ManualPage] = &[
                 "operation abort db --give-up",
             ),
         ],
-        exits: CHANGES,
+        exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
         command: "explain",
@@ -454,7 +455,7 @@ pub const PAGES: &[ManualPage] = &[
             ("What a finding means, and what to do", "explain MDB120"),
             ("An exit code", "explain 5"),
         ],
-        exits: &[],
+        exit_codes: &[],
     },
     ManualPage {
         command: "completion",
@@ -465,7 +466,7 @@ pub const PAGES: &[ManualPage] = &[
             ),
             ("For `kubectl-mariadb`, in this shell", "completion bash"),
         ],
-        exits: &[],
+        exit_codes: &[],
     },
     ManualPage {
         command: "version",
@@ -479,40 +480,42 @@ pub const PAGES: &[ManualPage] = &[
                 "version --client",
             ),
         ],
-        exits: &[],
+        exit_codes: &[],
     },
     ManualPage {
-        command: OPTIONS,
+        command: OPTIONS_COMMAND,
         examples: &[("Connection, credentials, output format", "options")],
-        exits: &[],
+        exit_codes: &[],
     },
 ];
 
-/// The command line with its manual. The options of all commands are in the text of one command, and not in that of each.
+/// Builds the clap command with its examples. The global options appear only in the help of
+/// `options`, not in that of every command.
 #[must_use]
-pub fn command(width: usize) -> Command {
-    let options = Command::new(OPTIONS)
+pub fn command_with_manual(width: usize) -> Command {
+    let options = Command::new(OPTIONS_COMMAND)
         .about("List the options that all commands accept")
-        .defer(list_options);
-    let whole = Request::command().mut_args(|arg| {
+        .defer(show_global_options_as_help);
+    let root = CommandLine::command().mut_args(|arg| {
         if arg.is_global_set() {
             arg.hide(true)
         } else {
             arg
         }
     });
-    let start = format!(
-        "Start with: kubectl mariadb status\nExit codes and findings: kubectl mariadb explain\n{MORE}"
+
+    let footer = format!(
+        "Start with: kubectl mariadb status\nExit codes and findings: kubectl mariadb explain\n{OPTIONS_HINT}"
     );
-    let whole = whole
+    let root = root
         .subcommand(options)
         .term_width(width)
-        .after_help(start);
-    whole.mut_subcommands(|command| explained(command, ""))
+        .after_help(footer);
+    root.mut_subcommands(|command| add_examples(command, ""))
 }
 
-/// Makes the list of the global options the help of a command that has inherited them.
-fn list_options(command: Command) -> Command {
+/// Replaces the help of `command` by the list of the global options that it has inherited.
+fn show_global_options_as_help(command: Command) -> Command {
     let listed = command
         .clone()
         .disable_help_flag(true)
@@ -522,21 +525,23 @@ fn list_options(command: Command) -> Command {
     command.override_help(listed)
 }
 
-const MORE: &str = "Options of all commands, such as -n and -o: kubectl mariadb options";
+const OPTIONS_HINT: &str = "Options of all commands, such as -n and -o: kubectl mariadb options";
 
-/// Adds the examples.
-fn explained(command: Command, above: &str) -> Command {
-    let name = format!("{above}{}", command.get_name());
-    let command = command.mut_subcommands(|command| explained(command, &format!("{name} ")));
-    let Some(page) = PAGES.iter().find(|page| page.command == name) else {
-        return command.after_help(MORE);
+/// Adds the examples from [`MANUAL_PAGES`] to the help of `command` and its subcommands.
+fn add_examples(command: Command, parent_prefix: &str) -> Command {
+    let name = format!("{parent_prefix}{}", command.get_name());
+    let command = command.mut_subcommands(|command| add_examples(command, &format!("{name} ")));
+
+    let Some(page) = MANUAL_PAGES.iter().find(|page| page.command == name) else {
+        return command.after_help(OPTIONS_HINT);
     };
+
     let examples = page
         .examples
         .iter()
-        .map(|(does, line)| format!("  # {does}\n  kubectl mariadb {line}\n"));
-    command.after_help(MORE).after_long_help(format!(
-        "Examples:\n{}\n{MORE}",
+        .map(|(description, line)| format!("  # {description}\n  kubectl mariadb {line}\n"));
+    command.after_help(OPTIONS_HINT).after_long_help(format!(
+        "Examples:\n{}\n{OPTIONS_HINT}",
         examples.collect::<String>()
     ))
 }

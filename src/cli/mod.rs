@@ -1,4 +1,4 @@
-//! The command line: types that contain what was typed, and nothing else. No kube, no I/O.
+//! The command line, as clap types that only hold what was typed. No Kubernetes client, no I/O.
 
 pub mod backup;
 pub mod can_stop;
@@ -26,23 +26,23 @@ use clap::parser::ValueSource;
 use clap::{Args, FromArgMatches as _, Parser, Subcommand};
 
 pub use self::can_stop::CanStopArgs;
-pub use self::completion::{Completion, Shell};
+pub use self::completion::{CompletionArgs, Shell};
 pub use self::galera::GaleraArgs;
-use self::global::{ConnectionArgs, Output};
-pub use self::sql::Sql;
+use self::global::{ConnectionArgs, OutputArgs};
+pub use self::sql::SqlArgs;
 pub use self::status::StatusArgs;
-pub use self::wait::Wait;
+pub use self::wait::WaitArgs;
 use crate::model::secret_key::SecretKey;
 use crate::model::target_name::TargetName;
 
 /// Check, upgrade and recover MariaDB clusters on Kubernetes
 #[derive(Parser, Clone, Debug)]
 #[command(name = "kubectl-mariadb", bin_name = "kubectl mariadb", version)]
-pub struct Request {
+pub struct CommandLine {
     #[command(flatten)]
     pub connection: ConnectionArgs,
     #[command(flatten)]
-    pub output: Output,
+    pub output: OutputArgs,
     /// Time limit for the response of each pod
     #[arg(
         long,
@@ -53,7 +53,8 @@ pub struct Request {
         help_heading = "Connection"
     )]
     pub pod_timeout: Duration,
-    /// Secret with the password of the server's root account, as secret/NAME:KEY, if the container has none
+    /// Secret with the password of the server's root account, as secret/NAME:KEY, if the container
+    /// has none
     #[arg(
         long,
         global = true,
@@ -65,36 +66,36 @@ pub struct Request {
     #[arg(skip)]
     pub has_timeout: bool,
     #[command(subcommand)]
-    pub verb: Verb,
+    pub verb: TopLevelCommand,
 }
 
 #[derive(Subcommand, Clone, Debug)]
-pub enum Verb {
+pub enum TopLevelCommand {
     Status(StatusArgs),
-    Wait(Wait),
+    Wait(WaitArgs),
     CanStop(CanStopArgs),
-    Sql(Sql),
+    Sql(SqlArgs),
     Galera(GaleraArgs),
     #[command(flatten)]
     Change(operation::ChangeVerb),
     Backup(backup::BackupArgs),
-    Restore(operation::Restore),
-    VerifyData(VerifyData),
-    Pvc(pvc::Pvc),
+    Restore(operation::RestoreArgs),
+    VerifyData(VerifyDataArgs),
+    Pvc(pvc::PvcArgs),
     Operation(operation::OperationArgs),
-    Explain(Explain),
-    Completion(Completion),
+    Explain(ExplainArgs),
+    Completion(CompletionArgs),
     Version(VersionArgs),
 }
 
 /// Compare the rows of all servers of a cluster
 ///
-/// Reads every table on all servers while clients continue to write, and pauses as long as it reads. Rows that differ are named by their
-/// primary key. Nothing is locked or changed.
+/// Reads every table on all servers while clients continue to write, and pauses as long as it
+/// reads. Rows that differ are named by their primary key. Nothing is locked or changed.
 ///
 /// Exit code 0: all servers have the same data; 3: they do not; 4: not all of it could be compared.
 #[derive(Args, Clone, Debug)]
-pub struct VerifyData {
+pub struct VerifyDataArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Compare only this database; may be repeated [default: all]
@@ -107,7 +108,7 @@ pub struct VerifyData {
 
 /// Explain a finding or an exit code
 #[derive(Args, Clone, Debug)]
-pub struct Explain {
+pub struct ExplainArgs {
     /// Code of a finding (MDB201) or exit code (3) [default: list all]
     pub code: Option<String>,
 }
@@ -125,32 +126,33 @@ pub struct VersionArgs {
     pub all_namespaces: bool,
 }
 
-/// A command line that ends here: help, the version, or a mistake.
+/// A command line that runs no command: it asks for help or the version, or has a usage error.
 #[derive(Debug)]
 pub struct EarlyExit(clap::Error);
 
 impl EarlyExit {
-    /// Help and version were asked for: they go to stdout and are no mistake.
+    /// Whether this is a usage error. Help and version are not, and go to stdout.
     #[must_use]
-    pub fn is_mistake(&self) -> bool {
+    pub fn is_usage_error(&self) -> bool {
         self.0.use_stderr()
     }
 
-    /// The text, with or without colours.
+    /// The text to print, with or without colours.
     #[must_use]
-    pub fn text(&self, colour: bool) -> String {
-        if let Some(verb) = self.unknown_verb() {
-            return unknown_verb(verb, self.suggestion());
+    pub fn render(&self, use_colour: bool) -> String {
+        if let Some(verb) = self.unknown_command() {
+            return unknown_command_message(verb, self.suggested_command());
         }
+
         let text = self.0.render();
-        if colour {
+        if use_colour {
             text.ansi().to_string()
         } else {
             text.to_string()
         }
     }
 
-    fn unknown_verb(&self) -> Option<&str> {
+    fn unknown_command(&self) -> Option<&str> {
         match self.0.get(ContextKind::InvalidSubcommand) {
             Some(ContextValue::String(verb)) if self.0.kind() == ErrorKind::InvalidSubcommand => {
                 Some(verb)
@@ -159,22 +161,23 @@ impl EarlyExit {
         }
     }
 
-    /// The most similar command that only reads: a typing error must never lead to one that changes something.
-    fn suggestion(&self) -> Option<&str> {
+    /// The most similar read-only command. A typo must never lead to a command that changes
+    /// something.
+    fn suggested_command(&self) -> Option<&str> {
         match self.0.get(ContextKind::SuggestedSubcommand) {
             // The last one is the most similar.
             Some(ContextValue::Strings(verbs)) => verbs
                 .iter()
                 .rev()
                 .map(String::as_str)
-                .find(|verb| READS.contains(verb)),
+                .find(|verb| READ_ONLY_COMMANDS.contains(verb)),
             _ => None,
         }
     }
 }
 
 /// Commands that change nothing by themselves.
-const READS: [&str; 14] = [
+const READ_ONLY_COMMANDS: [&str; 14] = [
     "backup",
     "verify-data",
     "status",
@@ -191,9 +194,9 @@ const READS: [&str; 14] = [
     "help",
 ];
 
-fn unknown_verb(verb: &str, meant: Option<&str>) -> String {
-    let hint = match meant {
-        Some(meant) => format!("did you mean 'kubectl mariadb {meant}'?"),
+fn unknown_command_message(verb: &str, suggestion: Option<&str>) -> String {
+    let hint = match suggestion {
+        Some(suggestion) => format!("did you mean 'kubectl mariadb {suggestion}'?"),
         None => format!("if '{verb}' is the name of a cluster: kubectl mariadb status {verb}"),
     };
     format!(
@@ -201,43 +204,49 @@ fn unknown_verb(verb: &str, meant: Option<&str>) -> String {
     )
 }
 
-/// Reads a command line; `width` wraps the help text.
+/// Parses a command line. The help text is wrapped at `width`.
 ///
 /// # Errors
-/// [`EarlyExit`]: there is a text to print and nothing to run.
-pub fn parse(
+/// [`EarlyExit`] if there is only a text to print, and nothing to run.
+pub fn parse_command_line(
     args: impl IntoIterator<Item = OsString>,
     width: Option<u16>,
-) -> Result<Request, EarlyExit> {
+) -> Result<CommandLine, EarlyExit> {
     let args: Vec<OsString> = args.into_iter().collect();
-    let command = manual::command(width.map_or(80, usize::from).clamp(60, 100));
-    // clap copies the global options into every command, which is half of the work for a line that names none, such as `--help`.
-    let names_command = args
+    let command = manual::command_with_manual(width.map_or(80, usize::from).clamp(60, 100));
+
+    // clap copies the global options into every command, which is half of the work for a line that
+    // names none, such as `--help`.
+    let has_subcommand = args
         .iter()
         .any(|arg| arg == "help" || command.find_subcommand(arg).is_some());
-    let command = if names_command {
+    let command = if has_subcommand {
         command
     } else {
         command.mut_args(|arg| arg.global(false))
     };
-    // How long a dump takes depends on its size alone.
+
+    // `restore` has no default timeout: how long a dump takes depends only on its size.
     let mut command = command.mut_subcommand("restore", |restore| {
         restore.mut_arg("timeout", |limit| limit.default_value("0"))
     });
+
     let mut matches = command.try_get_matches_from_mut(args).map_err(EarlyExit)?;
-    if matches.subcommand_name() == Some(manual::OPTIONS) {
+    if matches.subcommand_name() == Some(manual::OPTIONS_COMMAND) {
         matches = command
-            .try_get_matches_from_mut([manual::OPTIONS, manual::OPTIONS, "--help"])
+            .try_get_matches_from_mut([manual::OPTIONS_COMMAND, manual::OPTIONS_COMMAND, "--help"])
             .map_err(EarlyExit)?;
     }
+
     let mut commands =
         std::iter::successors(Some(&matches), |matches| Some(matches.subcommand()?.1));
     let has_timeout = commands.any(|matches| {
         matches.ids().any(|id| id == "timeout")
             && matches.value_source("timeout") == Some(ValueSource::CommandLine)
     });
-    Ok(Request {
+
+    Ok(CommandLine {
         has_timeout,
-        ..Request::from_arg_matches(&matches).map_err(EarlyExit)?
+        ..CommandLine::from_arg_matches(&matches).map_err(EarlyExit)?
     })
 }

@@ -1,4 +1,5 @@
-//! `stop`, `start`, `scale`, `rebuild`, `upgrade`, `restart`, `switchover`, `operation …`.
+//! Arguments of the commands that run an operation, such as `stop`, `scale` and `switchover`, and
+//! of `operation …`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,12 +7,12 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
 use jiff::Timestamp;
 
-use super::backup::place;
+use super::backup::location_parser;
 use super::duration;
 use super::pod_name::PodName;
-use super::write::Write;
-use crate::decide::restore::scope::Selection;
-use crate::model::backup::place::Place;
+use super::write::ChangeFlags;
+use crate::decide::restore::scope::RestoreSelection;
+use crate::model::backup::place::BackupLocation;
 use crate::model::target_name::TargetName;
 
 // Commands that begin an operation.
@@ -19,53 +20,57 @@ use crate::model::target_name::TargetName;
 pub enum ChangeVerb {
     /// Stop a Galera cluster, one member at a time
     ///
-    /// Stops the highest ordinal first, and the next member only when all others are Synced. No data is lost. The database is down until
-    /// `start`.
-    Stop(Whole),
+    /// Stops the highest ordinal first, and the next member only when all others are Synced. No
+    /// data is lost. The database is down until `start`.
+    Stop(ClusterChangeArgs),
     /// Start a Galera cluster that was stopped with `stop`
     ///
-    /// Bootstraps the cluster from the member that stopped last, in a separate pod, and lets the others join. Then the StatefulSet starts
-    /// that member as well.
-    Start(Whole),
+    /// Bootstraps the cluster from the member that stopped last, in a separate pod, and lets the
+    /// others join. Then the StatefulSet starts that member as well.
+    Start(ClusterChangeArgs),
     /// Pause mariadb-operator for a cluster
     ///
-    /// Until `unsuspend`, the operator does no failover, recovery, rollout or physical backup, and does not update the status of its
-    /// object. The servers keep running. The command ends when the operator has finished its current work and confirms the suspension.
-    Suspend(Whole),
+    /// Until `unsuspend`, the operator does no failover, recovery, rollout or physical backup, and
+    /// does not update the status of its object. The servers keep running. The command ends when
+    /// the operator has finished its current work and confirms the suspension.
+    Suspend(ClusterChangeArgs),
     /// Resume mariadb-operator for a cluster
     ///
-    /// Refuses if the operator would do harm at once: a stopped cluster, no primary component, another number of pods than its object
-    /// says, a forced bootstrap or its file left over. The command ends when the operator reports that the cluster is ready.
-    Unsuspend(Whole),
+    /// Refuses if the operator would do harm at once: a stopped cluster, no primary component,
+    /// another number of pods than its object says, a forced bootstrap or its file left over. The
+    /// command ends when the operator reports that the cluster is ready.
+    Unsuspend(ClusterChangeArgs),
     Upgrade(UpgradeArgs),
     Restart(RestartArgs),
     Switchover(SwitchoverArgs),
-    Failover(Failover),
+    Failover(FailoverArgs),
     Scale(ScaleArgs),
     Rebuild(RebuildArgs),
 }
 
 /// A command on a whole cluster.
 #[derive(Args, Clone, Debug)]
-pub struct Whole {
+pub struct ClusterChangeArgs {
     /// NAME or sts/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Confirm that Argo CD or Flux is paused for this StatefulSet
     #[arg(long, help_heading = "Changes")]
     pub gitops_paused: bool,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }
 
 /// Replace the data of a Galera member or a replica by a copy
 ///
-/// A Galera member takes an SST. The other members must form one primary component with a Synced donor, and keep the majority
-/// meanwhile. The data of the member is marked as invalid and its pod is deleted, so that the next server takes an SST. The command ends
-/// when the member is Synced with all former members.
+/// A Galera member takes an SST. The other members must form one primary component with a Synced
+/// donor, and keep the majority meanwhile. The data of the member is marked as invalid and its pod
+/// is deleted, so that the next server takes an SST. The command ends when the member is Synced
+/// with all former members.
 ///
-/// A replica gets a copy of another replica, or of the primary if no other replica can be copied. The copy is made beside the old data,
-/// so the volume must have room for both. When the copy is complete, the server stops and the old data is deleted. The command ends when
-/// the replica has caught up.
+/// A replica gets a copy of another replica, or of the primary if no other replica can be copied.
+/// The copy is made beside the old data, so the volume must have room for both. When the copy is
+/// complete, the server stops and the old data is deleted. The command ends when the replica has
+/// caught up.
 ///
 /// Transactions that only this server has are listed, and require --accept-data-loss.
 #[derive(Args, Clone, Debug)]
@@ -74,18 +79,20 @@ pub struct RebuildArgs {
     #[arg(long, help_heading = "Changes")]
     pub new_volume: bool,
     #[command(flatten)]
-    pub one: OfPod,
+    pub one: PodChangeArgs,
 }
 
 /// Roll out a new image, one pod at a time
 ///
-/// First, a pod without volumes tries the image. Then image and partition are set in one request, and the partition is lowered by one
-/// ordinal at a time, down to --partition. The next pod is replaced only when two checks 8 seconds apart agree that every Galera member
-/// is Synced in one component, or that every replica has caught up and is read-only. For a newer series, the system tables of each
-/// server are upgraded.
+/// First, a pod without volumes tries the image. Then image and partition are set in one request,
+/// and the partition is lowered by one ordinal at a time, down to --partition. The next pod is
+/// replaced only when two checks 8 seconds apart agree that every Galera member is Synced in one
+/// component, or that every replica has caught up and is read-only. For a newer series, the system
+/// tables of each server are upgraded.
 ///
-/// The command ends at --partition. Run it again with a lower partition to continue; --image is optional then. `operation abort`, or
-/// --image with the old image, reverts the upgrade as long as the series is the same.
+/// The command ends at --partition. Run it again with a lower partition to continue; --image is
+/// optional then. `operation abort`, or --image with the old image, reverts the upgrade as long as
+/// the series is the same.
 #[derive(Args, Clone, Debug)]
 pub struct UpgradeArgs {
     /// Image for the database container [default: the one in the pod template]
@@ -101,33 +108,37 @@ pub struct UpgradeArgs {
     #[arg(long, help_heading = "Changes")]
     pub allow_lts_skip: bool,
     #[command(flatten)]
-    pub whole: Whole,
+    pub whole: ClusterChangeArgs,
 }
 
 /// Restart the pods of a cluster, one at a time
 ///
-/// Each pod is evicted, so that PodDisruptionBudgets are respected. The next one follows when two checks 8 seconds apart agree that all
-/// members are Synced, or that all replicas have caught up. The StatefulSet is not changed. A pod whose server does not serve clients is
-/// restarted only if --pod names it.
+/// Each pod is evicted, so that PodDisruptionBudgets are respected. The next one follows when two
+/// checks 8 seconds apart agree that all members are Synced, or that all replicas have caught up.
+/// The StatefulSet is not changed. A pod whose server does not serve clients is restarted only if
+/// --pod names it.
 #[derive(Args, Clone, Debug)]
 pub struct RestartArgs {
     /// Restart only this pod
     #[arg(long, value_name = "POD", help_heading = "Changes")]
     pub pod: Option<PodName>,
     #[command(flatten)]
-    pub whole: Whole,
+    pub whole: ClusterChangeArgs,
 }
 
 /// Move the primary to another server, without data loss
 ///
-/// The primary becomes read-only, the new one applies everything that the old one has, and is promoted. The other servers then replicate
-/// from it, and the Services that selected the old primary select the new one. If a server does not catch up in time, the old primary is
-/// made writable again.
+/// The primary becomes read-only, the new one applies everything that the old one has, and is
+/// promoted. The other servers then replicate from it, and the Services that selected the old
+/// primary select the new one. If a server does not catch up in time, the old primary is made
+/// writable again.
 ///
-/// If --to names the current primary, servers that do not replicate from it are attached, such as the old primary after a failover.
+/// If --to names the current primary, servers that do not replicate from it are attached, such as
+/// the old primary after a failover.
 ///
-/// On a cluster of mariadb-operator, the operator moves the primary. On a Galera cluster, where every member is writable, only the
-/// Services that select a single member change. Clients keep their connections to the old member, unless you add --drain.
+/// On a cluster of mariadb-operator, the operator moves the primary. On a Galera cluster, where
+/// every member is writable, only the Services that select a single member change. Clients keep
+/// their connections to the old member, unless you add --drain.
 #[derive(Args, Clone, Debug)]
 pub struct SwitchoverArgs {
     /// New primary [default: the replica that is closest to the primary]
@@ -139,40 +150,45 @@ pub struct SwitchoverArgs {
     /// Refuse if a replica lags further behind the primary
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "1s", help_heading = "Changes")]
     pub max_lag: Duration,
-    /// How clients reach the primary: through Services, which are changed, or by external means, which you change yourself
+    /// How clients reach the primary: through Services, which are changed, or by external means,
+    /// which you change yourself
     #[arg(long, value_enum, default_value_t, help_heading = "Changes")]
     pub routing: Routing,
-    /// Galera: also close the client connections to the old member, each after its transaction, the last ones after this time. On other
-    /// clusters they are always closed
+    /// Galera: also close the client connections to the old member, each after its transaction, the
+    /// last ones after this time. On other clusters they are always closed
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, help_heading = "Changes")]
     pub drain: Option<Duration>,
     #[command(flatten)]
-    pub whole: Whole,
+    pub whole: ClusterChangeArgs,
 }
 
 /// Restore a backup or any SQL dump
 ///
-/// The result is that of `mariadb DB < FILE`: what the file does not contain stays. A backup of `backup create` replaces its databases as a
-/// whole. The plan lists what is replaced and dropped.
+/// The result is that of `mariadb DB < FILE`: what the file does not contain stays. A backup of
+/// `backup create` replaces its databases as a whole. The plan lists what is replaced and dropped.
 ///
-/// The dump is loaded into staging databases on the cluster, while clients continue to write. When the cluster has accepted all of it, the
-/// tables are swapped, and what was replaced is saved to a local file. A file that changes existing tables, or a cluster without room for a
-/// second copy, is loaded in place instead, while clients cannot write.
+/// The dump is loaded into staging databases on the cluster, while clients continue to write. When
+/// the cluster has accepted all of it, the tables are swapped, and what was replaced is saved to a
+/// local file. A file that changes existing tables, or a cluster without room for a second copy, is
+/// loaded in place instead, while clients cannot write.
 ///
 /// A physical backup or a snapshot becomes a dump first, as `backup extract` makes it.
 ///
-/// `--method physical` replaces the data directories instead: much faster for large databases, and possible while the servers are down. It
-/// stops the cluster, and archives the old data on new PVCs, which stay until you delete them.
+/// `--method physical` replaces the data directories instead: much faster for large databases, and
+/// possible while the servers are down. It stops the cluster, and archives the old data on new
+/// PVCs, which stay until you delete them.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
-pub struct Restore {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://), volumesnapshot/NAME, backup/NAME or physicalbackup/NAME; -: stdin
-    #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place(), help_heading = "Changes")]
-    pub from: Place,
+pub struct RestoreArgs {
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://),
+    /// volumesnapshot/NAME, backup/NAME or physicalbackup/NAME; -: stdin
+    #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = location_parser(), help_heading = "Changes")]
+    pub from: BackupLocation,
     /// How the backup is restored
     #[arg(long, value_enum, default_value_t, help_heading = "Changes")]
     pub method: RestoreMethod,
-    /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an offset such as +01:00
+    /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an
+    /// offset such as +01:00
     #[arg(long, value_name = "TIME", help_heading = "Changes")]
     pub to_time: Option<Timestamp>,
     /// Restore only this database of the backup; may be repeated [default: all]
@@ -187,7 +203,8 @@ pub struct Restore {
     /// Replace the databases as a whole: drop what the file does not contain
     #[arg(long, conflicts_with = "table", help_heading = "Changes")]
     pub replace: bool,
-    /// Create the accounts of the backup that the cluster lacks [default: only in a cluster without tables]
+    /// Create the accounts of the backup that the cluster lacks [default: only in a cluster without
+    /// tables]
     #[arg(long, help_heading = "Changes")]
     pub accounts: bool,
     /// Local file for what is replaced [default: beside a local backup, else in the current folder]
@@ -197,29 +214,29 @@ pub struct Restore {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Changes")]
     pub replicas: Option<u32>,
     #[command(flatten)]
-    pub whole: Whole,
+    pub whole: ClusterChangeArgs,
 }
 
-impl Restore {
-    /// `--from -`.
+impl RestoreArgs {
+    /// Whether the backup is read from stdin (`--from -`).
     #[must_use]
     pub fn reads_stdin(&self) -> bool {
-        matches!(&self.from, Place::Local(file) if file.as_os_str() == "-")
+        matches!(&self.from, BackupLocation::Local(file) if file.as_os_str() == "-")
     }
 
     #[must_use]
-    pub fn selection(&self) -> Selection {
-        Selection {
+    pub fn selection(&self) -> RestoreSelection {
+        RestoreSelection {
             databases: self.database.clone(),
             tables: self.table.clone(),
-            into: self.into.clone(),
+            target_database: self.into.clone(),
             replaces_databases: self.replace,
             creates_accounts: self.accounts,
         }
     }
 }
 
-/// `shop.orders`, or with backquotes around a name that contains a dot.
+/// Parses `DB.TABLE`, such as `shop.orders`. A name that contains a dot is written in backquotes.
 fn parse_table(text: &str) -> Result<(String, String), &'static str> {
     let parts = match text.strip_prefix('`') {
         Some(quoted) => quoted.split_once("`."),
@@ -246,26 +263,27 @@ pub enum RestoreMethod {
 
 /// Replace a primary that does not run any more
 ///
-/// The replica that has received most is promoted after it has applied everything. The other replicas then replicate from it, and the
-/// Services that selected the old primary select the new one. The old primary must not run: if its server hangs, its pod is deleted
-/// first.
+/// The replica that has received most is promoted after it has applied everything. The other
+/// replicas then replicate from it, and the Services that selected the old primary select the new
+/// one. The old primary must not run: if its server hangs, its pod is deleted first.
 ///
-/// What the old primary committed last may be on no replica. When it returns, it becomes a replica, unless it has such transactions:
-/// they are listed, and saved to POD-errant-TIME.sql in the current folder. While the primary responds and its replicas can connect to it,
-/// use `switchover`.
+/// What the old primary committed last may be on no replica. When it returns, it becomes a replica,
+/// unless it has such transactions: they are listed, and saved to POD-errant-TIME.sql in the
+/// current folder. While the primary responds and its replicas can connect to it, use `switchover`.
 #[derive(Args, Clone, Debug)]
-pub struct Failover {
+pub struct FailoverArgs {
     /// New primary [default: the replica that has received most]
     #[arg(long, value_name = "POD", help_heading = "Changes")]
     pub to: Option<PodName>,
     /// Accept the loss of these transactions, exactly as the refusal prints them
     #[arg(long, value_name = "WHAT", help_heading = "Changes")]
     pub accept_data_loss: Vec<String>,
-    /// How clients reach the primary: through Services, which are changed, or by external means, which you change yourself
+    /// How clients reach the primary: through Services, which are changed, or by external means,
+    /// which you change yourself
     #[arg(long, value_enum, default_value_t, help_heading = "Changes")]
     pub routing: Routing,
     #[command(flatten)]
-    pub whole: Whole,
+    pub whole: ClusterChangeArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -277,8 +295,9 @@ pub enum Routing {
 
 /// Scale a cluster, one member at a time
 ///
-/// Scale-in removes the highest ordinal first, and no member that the others require. Its volume stays. Scale-out adds the next member
-/// when the last one is Synced with all others, or replicates and has caught up. To scale to 0, use `stop`.
+/// Scale-in removes the highest ordinal first, and no member that the others require. Its volume
+/// stays. Scale-out adds the next member when the last one is Synced with all others, or replicates
+/// and has caught up. To scale to 0, use `stop`.
 #[derive(Args, Clone, Debug)]
 pub struct ScaleArgs {
     /// Desired number of members
@@ -287,10 +306,12 @@ pub struct ScaleArgs {
     /// Refuse if the StatefulSet has another number of replicas now
     #[arg(long, value_name = "M", help_heading = "Changes")]
     pub current_replicas: Option<u32>,
-    /// Delete PVCs of earlier members at the new ordinals, if they have nothing that the cluster lacks
+    /// Delete PVCs of earlier members at the new ordinals, if they have nothing that the cluster
+    /// lacks
     #[arg(long, help_heading = "Changes", conflicts_with = "reuse_pvcs")]
     pub prune_pvcs: bool,
-    /// Start new members on the PVCs of earlier members, if these have nothing that the cluster lacks
+    /// Start new members on the PVCs of earlier members, if these have nothing that the cluster
+    /// lacks
     #[arg(long, help_heading = "Changes")]
     pub reuse_pvcs: bool,
     /// Accept this loss by --prune-pvcs, exactly as the refusal prints it
@@ -302,12 +323,12 @@ pub struct ScaleArgs {
     )]
     pub accept_data_loss: Vec<String>,
     #[command(flatten)]
-    pub whole: Whole,
+    pub whole: ClusterChangeArgs,
 }
 
 /// Arguments of commands about one pod.
 #[derive(Args, Clone, Debug)]
-pub struct OfPod {
+pub struct PodChangeArgs {
     /// POD or pod/NAME
     pub pod: PodName,
     /// Accept this loss of data, exactly as the refusal prints it
@@ -317,7 +338,7 @@ pub struct OfPod {
     #[arg(long, help_heading = "Changes")]
     pub gitops_paused: bool,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }
 
 /// Show, resume or abort unfinished operations
@@ -338,13 +359,15 @@ pub enum OperationVerb {
     Stop(TargetArgs),
     /// Complete an unfinished operation
     ///
-    /// An operation that is still being carried out cannot be resumed: its heartbeat must not change for 60 seconds.
-    Resume(Going),
+    /// An operation that is still being carried out cannot be resumed: its heartbeat must not
+    /// change for 60 seconds.
+    Resume(ResumeArgs),
     /// Revert an unfinished operation, step by step
     ///
-    /// Only fields that still have the value that the operation wrote are reverted. After an irreversible step, the operation can only be
-    /// completed with `operation resume`, or ended with --give-up.
-    Abort(Aborting),
+    /// Only fields that still have the value that the operation wrote are reverted. After an
+    /// irreversible step, the operation can only be completed with `operation resume`, or ended
+    /// with --give-up.
+    Abort(AbortArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -354,22 +377,23 @@ pub struct TargetArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct Aborting {
+pub struct AbortArgs {
     /// Remove only the lock, and print how to finish by hand
     ///
-    /// For an operation that neither `resume` nor `abort` can finish, or a journal that cannot be read. The cluster stays as it is. The
-    /// output lists what the operation has changed, the values before, and the commands to run next. The record stays in the ConfigMap
+    /// For an operation that neither `resume` nor `abort` can finish, or a journal that cannot be
+    /// read. The cluster stays as it is. The output lists what the operation has changed, the
+    /// values before, and the commands to run next. The record stays in the ConfigMap
     /// kubectl-mariadb.NAME.
     #[arg(long, help_heading = "Changes")]
     pub give_up: bool,
     #[command(flatten)]
-    pub going: Going,
+    pub going: ResumeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct Going {
+pub struct ResumeArgs {
     /// NAME or sts/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }

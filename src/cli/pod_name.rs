@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use crate::model::target_name::TargetName;
 
-/// `POD` or `pod/NAME`.
+/// The name of a pod on the command line, typed as `POD` or `pod/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodName(pub String);
 
@@ -17,7 +17,8 @@ impl FromStr for PodName {
             Some(("pod" | "pods" | "po", name)) => name,
             Some((kind, _)) => return Err(format!("'{kind}' is no pod: give POD or pod/NAME")),
         };
-        // The same rule for names as for every other object.
+
+        // Pod names are validated like the names of all other objects.
         match name.parse()? {
             TargetName::Any(name) => Ok(Self(name)),
             TargetName::StatefulSet(_) | TargetName::MariaDb(_) => {
@@ -28,16 +29,4 @@ impl FromStr for PodName {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pods_are_named_as_in_kubectl() {
-        for text in ["db-0", "pod/db-0", "pods/db-0", "po/db-0"] {
-            assert_eq!(text.parse(), Ok(PodName("db-0".to_owned())), "{text}");
-        }
-        for text in ["", "pod/", "sts/db", "DB-0", "pod/a/b"] {
-            assert!(text.parse::<PodName>().is_err(), "{text}");
-        }
-    }
-}
+mod tests;

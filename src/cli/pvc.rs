@@ -1,15 +1,15 @@
-//! `pvc …`.
+//! Arguments of the `pvc` commands.
 
 use clap::{Args, Subcommand};
 
-use super::write::Write;
+use super::write::ChangeFlags;
 use crate::model::quantity::Quantity;
 use crate::model::target_name::TargetName;
 
 /// List, delete and expand the PVCs of clusters
 #[derive(Args, Clone, Debug)]
 #[command(disable_help_subcommand = true)]
-pub struct Pvc {
+pub struct PvcArgs {
     #[command(subcommand)]
     pub verb: PvcVerb,
 }
@@ -17,16 +17,17 @@ pub struct Pvc {
 #[derive(Subcommand, Clone, Debug)]
 pub enum PvcVerb {
     List(PvcListArgs),
-    Prune(Prune),
-    Expand(Expand),
+    Prune(PvcPruneArgs),
+    Expand(PvcExpandArgs),
 }
 
 /// List the PVCs of MariaDB, their content, and whether they are in use
 ///
-/// PVCs of deleted clusters are found by the labels of mariadb-operator and of the Bitnami charts. If only the name fits, the cluster is
-/// marked with `?`.
+/// PVCs of deleted clusters are found by the labels of mariadb-operator and of the Bitnami charts.
+/// If only the name fits, the cluster is marked with `?`.
 ///
-/// With --inspect, helper pods read the volumes that no pod mounts. The command asks first, and the volumes are mounted read-only.
+/// With --inspect, helper pods read the volumes that no pod mounts. The command asks first, and the
+/// volumes are mounted read-only.
 #[derive(Args, Clone, Debug)]
 pub struct PvcListArgs {
     /// NAME or sts/NAME [default: all clusters of the namespace]
@@ -38,40 +39,42 @@ pub struct PvcListArgs {
     #[arg(long)]
     pub inspect: bool,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }
 
 /// Delete PVCs left by a scale-in, if the members have all of their data
 ///
-/// Two checks 8 seconds apart must show that all members are healthy. Then helper pods read the left-over volumes, read-only. A PVC is
-/// deleted only if it is empty, or if its position is known, belongs to the history of the members and is not ahead of them. PVCs that
-/// are kept are listed with the reason.
+/// Two checks 8 seconds apart must show that all members are healthy. Then helper pods read the
+/// left-over volumes, read-only. A PVC is deleted only if it is empty, or if its position is known,
+/// belongs to the history of the members and is not ahead of them. PVCs that are kept are listed
+/// with the reason.
 ///
-/// The files of a killed Galera member contain no seqno, and those of a killed replica no GTIDs. Such a volume is kept until you accept
-/// its loss with --accept-data-loss; -y does not accept it.
+/// The files of a killed Galera member contain no seqno, and those of a killed replica no GTIDs.
+/// Such a volume is kept until you accept its loss with --accept-data-loss; -y does not accept it.
 #[derive(Args, Clone, Debug)]
-pub struct Prune {
+pub struct PvcPruneArgs {
     /// NAME or sts/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Accept the loss of this volume, exactly as the command prints it; may be repeated
     #[arg(long, value_name = "WHAT", help_heading = "Changes")]
     pub accept_data_loss: Vec<String>,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }
 
 /// Expand the data volumes of a cluster, one at a time
 ///
-/// Refuses before any change if a PVC cannot be expanded: its StorageClass does not allow it, it is being deleted, or it is larger
-/// already. The next PVC follows when the file system in the pod shows the new size; if one does not grow, the command ends. The claim
-/// template of the StatefulSet keeps its size, because Kubernetes does not allow that change.
+/// Refuses before any change if a PVC cannot be expanded: its StorageClass does not allow it, it is
+/// being deleted, or it is larger already. The next PVC follows when the file system in the pod
+/// shows the new size; if one does not grow, the command ends. The claim template of the
+/// StatefulSet keeps its size, because Kubernetes does not allow that change.
 #[derive(Args, Clone, Debug)]
-pub struct Expand {
+pub struct PvcExpandArgs {
     /// NAME or sts/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// New size of each data volume, such as 20Gi or 1.5T
     #[arg(long, value_name = "SIZE")]
     pub size: Quantity,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }

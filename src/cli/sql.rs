@@ -1,4 +1,4 @@
-//! `sql`.
+//! Arguments of `sql`.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -6,22 +6,23 @@ use std::str::FromStr;
 use clap::Args;
 
 use super::pod_name::PodName;
-use crate::decide::sql::On;
+use crate::decide::sql::ServerSelector;
 use crate::model::target_name::TargetName;
 
 /// Run SQL on the primary, a replica or all servers
 ///
-/// Without --write, only SELECT, SHOW, EXPLAIN, DESCRIBE, CHECKSUM TABLE, WITH, USE and SET @x are allowed, in read-only transactions.
-/// Statements come from -e, from -f, from stdin, or from a prompt if stdin is a terminal. Ctrl-C stops the statement on the server.
+/// Without --write, only SELECT, SHOW, EXPLAIN, DESCRIBE, CHECKSUM TABLE, WITH, USE and SET @x are
+/// allowed, in read-only transactions. Statements come from -e, from -f, from stdin, or from a
+/// prompt if stdin is a terminal. Ctrl-C stops the statement on the server.
 ///
 /// With -o json, values are exact: NULL is `null`, and binary values are `0x…`.
 #[derive(Args, Clone, Debug)]
-pub struct Sql {
+pub struct SqlArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// `-`: statements from stdin
     #[arg(hide = true, conflicts_with_all = ["execute", "file"])]
-    pub stdin: Option<Dash>,
+    pub stdin: Option<StdinDash>,
     /// Statements to run; may be repeated
     #[arg(short = 'e', long, value_name = "STATEMENTS", conflicts_with = "file")]
     pub execute: Vec<String>,
@@ -29,12 +30,13 @@ pub struct Sql {
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// Server: primary (Galera: a Synced member), replica, all (results side by side), or a pod
-    #[arg(long, value_name = "primary|replica|all|POD", default_value = "primary", value_parser = on)]
-    pub on: On,
+    #[arg(long, value_name = "primary|replica|all|POD", default_value = "primary", value_parser = parse_server_choice)]
+    pub on: ServerSelector,
     /// Allow statements that change something; data can be changed only on the primary
     #[arg(long)]
     pub write: bool,
-    /// Database user, instead of that of the container; asks for the password, or takes it from --password-from
+    /// Database user, instead of that of the container; asks for the password, or takes it from
+    /// --password-from
     #[arg(long, value_name = "NAME")]
     pub db_user: Option<String>,
     /// Database to use
@@ -42,11 +44,11 @@ pub struct Sql {
     pub database: Option<String>,
 }
 
-/// The word `-`.
+/// The argument `-`, which stands for stdin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dash;
+pub struct StdinDash;
 
-impl FromStr for Dash {
+impl FromStr for StdinDash {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -58,11 +60,11 @@ impl FromStr for Dash {
     }
 }
 
-fn on(text: &str) -> Result<On, String> {
+fn parse_server_choice(text: &str) -> Result<ServerSelector, String> {
     Ok(match text {
-        "primary" => On::Primary,
-        "replica" => On::Replica,
-        "all" => On::All,
-        pod => On::Pod(pod.parse::<PodName>()?.0),
+        "primary" => ServerSelector::Primary,
+        "replica" => ServerSelector::Replica,
+        "all" => ServerSelector::All,
+        pod => ServerSelector::Pod(pod.parse::<PodName>()?.0),
     })
 }

@@ -1,4 +1,4 @@
-//! `status`.
+//! Arguments of `status`.
 
 use clap::{Args, ValueEnum};
 
@@ -7,8 +7,8 @@ use crate::model::target_name::TargetName;
 
 /// Show the state of clusters, what is wrong, and what to do
 ///
-/// The exit code is the verdict: 0 no finding at or above --fail-on, 3 such a finding, 4 a required fact could not be read,
-/// 8 a permission is missing.
+/// The exit code is the verdict: 0 no finding at or above --fail-on, 3 such a finding, 4 a required
+/// fact could not be read, 8 a permission is missing.
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: all clusters of the namespace]
@@ -25,7 +25,8 @@ pub struct StatusArgs {
     /// Check twice, at least 8 seconds apart, and report whether anything changed in between
     #[arg(long, conflicts_with = "watch")]
     pub settled: bool,
-    /// Read only from the API server, and run nothing in the pods: exit code 0 then does not mean that the servers are healthy
+    /// Read only from the API server, and run nothing in the pods: exit code 0 then does not mean
+    /// that the servers are healthy
     #[arg(long)]
     pub no_exec: bool,
     /// Lowest severity of a finding that sets exit code 3
@@ -43,9 +44,9 @@ pub enum FailOn {
 }
 
 impl FailOn {
-    /// The lowest severity that makes a cluster count as unhealthy; `None`: none does.
+    /// The lowest severity that makes a cluster count as unhealthy. `None` for `never`.
     #[must_use]
-    pub const fn severity(self) -> Option<Severity> {
+    pub const fn min_severity(self) -> Option<Severity> {
         match self {
             Self::Info => Some(Severity::Info),
             Self::Warning => Some(Severity::Warning),

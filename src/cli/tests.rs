@@ -1,69 +1,75 @@
-//! The command line, run as a whole inside the test.
+//! Tests that run whole command lines in the test process.
 
 use std::ffi::OsString;
 
 use insta::assert_snapshot;
 use jiff::Timestamp;
 
-use super::global::{Colour, Format, Output};
-use super::{EarlyExit, Request, Verb, parse};
+use super::global::{ColourMode, OutputArgs, OutputFormat};
+use super::{CommandLine, EarlyExit, TopLevelCommand, parse_command_line};
 use crate::api::flags::ConnectionFlags;
 use crate::decide::finding::Severity;
-use crate::failure::{Exit, Failure, Kind};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::process::Process;
 
-/// Exit code, stdout, stderr of a run.
-fn run(args: &[&str]) -> (Exit, String, String) {
+/// Runs a command line, and returns its exit code, stdout and stderr.
+fn run_command(args: &[&str]) -> (Exit, String, String) {
     let (process, captured) = Process::captured(args, Timestamp::UNIX_EPOCH);
     let exit = crate::run(process);
     (exit, captured.stdout(), captured.stderr())
 }
 
-fn stdout(args: &[&str]) -> String {
-    let (exit, stdout, stderr) = run(args);
+fn stdout_of_success(args: &[&str]) -> String {
+    let (exit, stdout, stderr) = run_command(args);
     assert_eq!((exit, stderr.as_str()), (Exit::Ok, ""), "{args:?}");
     stdout
 }
 
-fn mistake(args: &[&str]) -> String {
-    let (exit, stdout, stderr) = run(args);
+fn stderr_of_usage_error(args: &[&str]) -> String {
+    let (exit, stdout, stderr) = run_command(args);
     assert_eq!((exit, stdout.as_str()), (Exit::Usage, ""), "{args:?}");
     stderr
 }
 
 #[test]
 fn help_is_on_stdout() {
-    assert_snapshot!("help", stdout(&["--help"]));
-    assert_snapshot!("help_explain", stdout(&["explain", "-h"]));
-    assert_snapshot!("help_sql", stdout(&["sql", "--help"]));
-    assert_snapshot!("help_grastate", stdout(&["galera", "grastate", "--help"]));
-    assert_snapshot!("help_operation", stdout(&["operation", "--help"]));
-    assert_snapshot!("help_stop", stdout(&["stop", "--help"]));
-    assert_snapshot!("help_rebuild", stdout(&["rebuild", "--help"]));
-    assert_snapshot!("help_scale", stdout(&["scale", "--help"]));
-    assert_snapshot!("help_status", stdout(&["status", "--help"]));
-    assert_snapshot!("help_version", stdout(&["version", "-h"]));
+    assert_snapshot!("help", stdout_of_success(&["--help"]));
+    assert_snapshot!("help_explain", stdout_of_success(&["explain", "-h"]));
+    assert_snapshot!("help_sql", stdout_of_success(&["sql", "--help"]));
+    assert_snapshot!(
+        "help_grastate",
+        stdout_of_success(&["galera", "grastate", "--help"])
+    );
+    assert_snapshot!(
+        "help_operation",
+        stdout_of_success(&["operation", "--help"])
+    );
+    assert_snapshot!("help_stop", stdout_of_success(&["stop", "--help"]));
+    assert_snapshot!("help_rebuild", stdout_of_success(&["rebuild", "--help"]));
+    assert_snapshot!("help_scale", stdout_of_success(&["scale", "--help"]));
+    assert_snapshot!("help_status", stdout_of_success(&["status", "--help"]));
+    assert_snapshot!("help_version", stdout_of_success(&["version", "-h"]));
 }
 
 #[test]
 fn the_version_is_printed_in_every_format() {
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!(
-        stdout(&["--version"]),
+        stdout_of_success(&["--version"]),
         format!("kubectl-mariadb {version}\n")
     );
     assert_eq!(
-        stdout(&["version", "--client"]),
+        stdout_of_success(&["version", "--client"]),
         format!("Client Version: v{version}\n")
     );
     assert_eq!(
-        stdout(&["version", "--client", "-o", "name"]),
+        stdout_of_success(&["version", "--client", "-o", "name"]),
         format!("v{version}\n")
     );
     assert_eq!(
-        stdout(&["-o", "yaml", "version", "--client"]),
+        stdout_of_success(&["-o", "yaml", "version", "--client"]),
         format!("apiVersion: kubectl-mariadb/v1alpha1\nkind: Version\nclientVersion: v{version}\n")
     );
 }
@@ -78,14 +84,15 @@ fn mistakes_are_on_stderr_and_say_what_to_do() {
         "version -o xml",
         "explain MDB20l",
     ];
-    let told = lines.map(|line| {
+    let transcripts = lines.map(|line| {
         format!(
             "$ kubectl mariadb {line}\n{}",
-            mistake(&line.split(' ').collect::<Vec<_>>())
+            stderr_of_usage_error(&line.split(' ').collect::<Vec<_>>())
         )
     });
-    assert_snapshot!("mistakes", told.join("\n"));
-    assert!(mistake(&[]).contains("Usage: kubectl mariadb"));
+
+    assert_snapshot!("mistakes", transcripts.join("\n"));
+    assert!(stderr_of_usage_error(&[]).contains("Usage: kubectl mariadb"));
 }
 
 #[test]
@@ -94,8 +101,8 @@ fn a_typing_error_never_leads_to_a_command_that_changes_something() {
         "statsu", "strat", "stopp", "star", "scal", "restat", "upgrad", "rebuid", "suspnd",
         "unsuspnd",
     ] {
-        let told = mistake(&[typed]);
-        for changes in [
+        let stderr = stderr_of_usage_error(&[typed]);
+        for write_command in [
             "stop",
             "start",
             "scale",
@@ -105,13 +112,16 @@ fn a_typing_error_never_leads_to_a_command_that_changes_something() {
             "suspend",
             "unsuspend",
         ] {
-            assert!(!told.contains(&format!("mariadb {changes}'")), "{told}");
+            assert!(
+                !stderr.contains(&format!("mariadb {write_command}'")),
+                "{stderr}"
+            );
         }
     }
 }
 
-fn parsed(line: &str) -> Result<Request, EarlyExit> {
-    parse(
+fn parse_line(line: &str) -> Result<CommandLine, EarlyExit> {
+    parse_command_line(
         std::iter::once("kubectl-mariadb")
             .chain(line.split(' '))
             .map(OsString::from),
@@ -123,12 +133,13 @@ fn parsed(line: &str) -> Result<Request, EarlyExit> {
 fn grastate_changes_nothing_by_default() {
     use super::galera::GaleraVerb;
     use super::write::DryRun;
-    let grastate = |line: &str| match parsed(line).unwrap().verb {
-        Verb::Galera(super::GaleraArgs {
+    let grastate = |line: &str| match parse_line(line).unwrap().verb {
+        TopLevelCommand::Galera(super::GaleraArgs {
             verb: GaleraVerb::Grastate(args),
         }) => args,
         other => panic!("{other:?}"),
     };
+
     let plain = grastate("galera grastate db");
     assert!(!plain.recover_positions && !plain.write.yes && plain.write.dry_run == DryRun::None);
     assert_eq!(
@@ -141,22 +152,24 @@ fn grastate_changes_nothing_by_default() {
             .dry_run,
         DryRun::Server
     );
+
     for line in [
         "galera",
         "galera grastate pod/db-0",
         "galera grastate db --timeout soon",
         "galera grastate -A",
     ] {
-        assert!(parsed(line).is_err(), "{line}");
+        assert!(parse_line(line).is_err(), "{line}");
     }
 }
 
 #[test]
 fn status_takes_a_target_or_a_choice_of_clusters() {
-    let status = |line: &str| match parsed(line).unwrap().verb {
-        Verb::Status(status) => status,
+    let status = |line: &str| match parse_line(line).unwrap().verb {
+        TopLevelCommand::Status(status) => status,
         other => panic!("{other:?}"),
     };
+
     assert_eq!(status("status").target, None);
     assert_eq!(
         status("status sts/db").target,
@@ -167,8 +180,15 @@ fn status_takes_a_target_or_a_choice_of_clusters() {
         Some(TargetName::MariaDb("db".to_owned()))
     );
     assert!(status("status -A -l app=db --no-exec").no_exec);
-    assert_eq!(status("status").fail_on.severity(), Some(Severity::Error));
-    assert_eq!(status("status --fail-on never").fail_on.severity(), None);
+    assert_eq!(
+        status("status").fail_on.min_severity(),
+        Some(Severity::Error)
+    );
+    assert_eq!(
+        status("status --fail-on never").fail_on.min_severity(),
+        None
+    );
+
     for line in [
         "status db -A",
         "status db -l app=db",
@@ -177,13 +197,13 @@ fn status_takes_a_target_or_a_choice_of_clusters() {
         "status a b",
         "status --fail-on bad",
     ] {
-        assert!(parsed(line).unwrap_err().is_mistake(), "{line}");
+        assert!(parse_line(line).unwrap_err().is_usage_error(), "{line}");
     }
 }
 
 #[test]
-fn times_and_switches_have_their_defaults() {
-    let request = parsed("status").unwrap();
+fn timeouts_and_connection_flags_have_their_defaults() {
+    let request = parse_line("status").unwrap();
     assert_eq!(
         (
             request.connection.request_timeout.as_secs(),
@@ -191,7 +211,8 @@ fn times_and_switches_have_their_defaults() {
         ),
         (10, 3)
     );
-    let flags = |line: &str| ConnectionFlags::from(&parsed(line).unwrap().connection);
+
+    let flags = |line: &str| ConnectionFlags::from(&parse_line(line).unwrap().connection);
     assert_eq!(flags("status").insecure_skip_tls_verify, None);
     assert_eq!(
         flags("status --insecure-skip-tls-verify").insecure_skip_tls_verify,
@@ -217,32 +238,33 @@ fn every_document_has_its_schema() {
         &["explain", "-o", "json"],
         &["explain", "MDB201", "-o", "json"],
     ] {
-        crate::output::schema::check(&stdout(args));
+        crate::output::schema::assert_matches_schema(&stdout_of_success(args));
     }
 }
 
 #[test]
 fn a_failure_is_a_sentence_for_people_and_a_document_for_machines() {
     let (mut process, captured) = Process::captured(Vec::<String>::new(), Timestamp::UNIX_EPOCH);
-    let output = Output {
-        format: Format::Json,
+    let output = OutputArgs {
+        format: OutputFormat::Json,
         no_headers: false,
-        color: Colour::Auto,
+        color: ColourMode::Auto,
     };
     let failure = Failure::new(
-        Kind::NotFound,
+        FailureKind::NotFound,
         "there is no StatefulSet db in namespace shop",
     )
     .hint("see them with: kubectl get sts");
+
     assert_eq!(
-        Printer::new(&mut process, output).fail(&failure),
+        Printer::new(&mut process, output).print_failure(&failure),
         Exit::Failed
     );
     assert_eq!(
         captured.stderr(),
         "error: there is no StatefulSet db in namespace shop\n\nhint: see them with: kubectl get sts\n"
     );
-    crate::output::schema::check(&captured.stdout());
+    crate::output::schema::assert_matches_schema(&captured.stdout());
     assert!(captured.stdout().contains(r#""reason": "NotFound""#));
 }
 
@@ -252,15 +274,15 @@ fn connection_flags_are_taken_before_and_after_the_verb() {
                  -s https://s --tls-server-name t --insecure-skip-tls-verify --certificate-authority ca \
                  --client-certificate cc --client-key ck --request-timeout 5";
     let flags: Vec<&str> = flags.split_whitespace().collect();
-    stdout(&[flags.as_slice(), &["version"]].concat());
-    stdout(&[&["version"], flags.as_slice()].concat());
-    stdout(&["version", "--insecure-skip-tls-verify=false"]);
+    stdout_of_success(&[flags.as_slice(), &["version"]].concat());
+    stdout_of_success(&[&["version"], flags.as_slice()].concat());
+    stdout_of_success(&["version", "--insecure-skip-tls-verify=false"]);
 }
 
 #[test]
 fn a_closed_pipe_is_no_failure() {
-    struct Closed(std::io::ErrorKind);
-    impl std::io::Write for Closed {
+    struct FailingWriter(std::io::ErrorKind);
+    impl std::io::Write for FailingWriter {
         fn write(&mut self, _: &[u8]) -> std::io::Result<usize> {
             Err(self.0.into())
         }
@@ -268,12 +290,13 @@ fn a_closed_pipe_is_no_failure() {
             Ok(())
         }
     }
+
     for (kind, exit) in [
         (std::io::ErrorKind::BrokenPipe, Exit::Ok),
         (std::io::ErrorKind::StorageFull, Exit::Failed),
     ] {
         let (mut process, captured) = Process::captured(["version"], Timestamp::UNIX_EPOCH);
-        process.stdout = Box::new(Closed(kind));
+        process.stdout = Box::new(FailingWriter(kind));
         assert_eq!(crate::run(process), exit);
         assert_eq!(captured.stderr().is_empty(), exit == Exit::Ok);
     }
@@ -281,19 +304,19 @@ fn a_closed_pipe_is_no_failure() {
 
 #[test]
 fn colours_come_from_the_flag() {
-    assert!(stdout(&["explain", "3", "--color=always"]).contains('\u{1b}'));
-    assert!(!stdout(&["explain", "3"]).contains('\u{1b}'));
+    assert!(stdout_of_success(&["explain", "3", "--color=always"]).contains('\u{1b}'));
+    assert!(!stdout_of_success(&["explain", "3"]).contains('\u{1b}'));
 }
 
 #[test]
-fn a_timeout_is_told_from_the_default_of_the_same_length() {
+fn an_explicit_timeout_is_distinguished_from_an_equal_default() {
     for (line, is_given) in [
         ("m operation resume db --timeout 15m", true),
         ("m operation resume db", false),
         ("m status", false),
     ] {
         assert_eq!(
-            super::parse(line.split(' ').map(Into::into), None)
+            super::parse_command_line(line.split(' ').map(Into::into), None)
                 .unwrap()
                 .has_timeout,
             is_given,

@@ -1,4 +1,4 @@
-//! `wait`.
+//! Arguments of `wait`.
 
 use std::time::Duration;
 
@@ -6,33 +6,35 @@ use clap::Args;
 
 use super::duration;
 use super::pod_name::PodName;
-use crate::decide::wish::Wish;
+use crate::decide::wait_condition::WaitCondition;
 use crate::model::target_name::TargetName;
 
 /// Wait until a cluster is healthy, synced or has a certain primary
 ///
-/// Two checks at least 8 seconds apart must meet the conditions, with no change in between: for about six seconds after a network
-/// partition begins, both sides still report the old members. Progress goes to stderr, the last state to stdout.
+/// Two checks at least 8 seconds apart must meet the conditions, with no change in between: for
+/// about six seconds after a network partition begins, both sides still report the old members.
+/// Progress goes to stderr, the last state to stdout.
 ///
-/// Exit codes: 0 the conditions are met, 6 not within --timeout, 130 interrupted, 1 they can never be met.
+/// Exit codes: 0 the conditions are met, 6 not within --timeout, 130 interrupted, 1 they can never
+/// be met.
 #[derive(Args, Clone, Debug)]
-pub struct Wait {
+pub struct WaitArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Condition: healthy, synced or primary=POD; if repeated, all must be met at once
-    #[arg(long = "for", value_name = "WHAT", required = true, value_parser = wish)]
-    pub wishes: Vec<Wish>,
+    #[arg(long = "for", value_name = "WHAT", required = true, value_parser = parse_condition)]
+    pub wishes: Vec<WaitCondition>,
     /// How long to wait; 0: no limit
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "5m")]
     pub timeout: Duration,
 }
 
-/// Reads `healthy`, `synced`, `primary=POD`.
-fn wish(text: &str) -> Result<Wish, String> {
+/// Parses the value of `--for`: `healthy`, `synced` or `primary=POD`.
+fn parse_condition(text: &str) -> Result<WaitCondition, String> {
     match text.split_once('=') {
-        None if text == "healthy" => Ok(Wish::Healthy),
-        None if text == "synced" => Ok(Wish::Synced),
-        Some(("primary", pod)) => Ok(Wish::Primary(pod.parse::<PodName>()?.0)),
+        None if text == "healthy" => Ok(WaitCondition::Healthy),
+        None if text == "synced" => Ok(WaitCondition::Synced),
+        Some(("primary", pod)) => Ok(WaitCondition::Primary(pod.parse::<PodName>()?.0)),
         _ => Err("wait for healthy, synced or primary=POD".to_owned()),
     }
 }

@@ -8,7 +8,7 @@ use super::duration;
 
 #[derive(Args, Clone, Copy, Debug)]
 #[command(next_help_heading = "Changes")]
-pub struct Write {
+pub struct ChangeFlags {
     /// Answer yes to all questions
     #[arg(short = 'y', long)]
     pub yes: bool,
@@ -23,7 +23,8 @@ pub struct Write {
         default_missing_value = "client"
     )]
     pub dry_run: DryRun,
-    /// Show each request that changes something before it is sent, without secrets; -v=6 shows all requests
+    /// Show each request that changes something before it is sent, without secrets; -v=6 shows all
+    /// requests
     #[arg(long)]
     pub show_requests: bool,
     /// Time limit for the whole command; 0: no limit

@@ -1,4 +1,4 @@
-//! `can-stop`.
+//! The `can-stop` command: whether a pod, node or zone can be stopped safely.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,48 +7,52 @@ use futures::future::{join, join_all};
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::disruption::{check_node, get_local_volumes, list_budgets, list_nodes_of_zone};
-use crate::api::objects::Scope;
-use crate::api::secret::with_password;
-use crate::cli::{self, Request};
-use crate::decide::can_stop::{
-    Answer, Leave, Load, PodContext, StopDecision, StopScope, can_stop, confirmed,
+use crate::api::disruption::{
+    ensure_node_exists, get_local_volumes, list_budgets, list_nodes_of_zone,
 };
-use crate::decide::settled::APART;
-use crate::decide::unobserved;
-use crate::decide::verdict::verdict;
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::objects::NamespaceScope;
+use crate::api::secret::with_password_from_secret;
+use crate::cli::{self, CommandLine};
+use crate::decide::can_stop::{
+    LeaveMode, PodContext, StopAnswer, StopDecision, StopScope, ToleratedLoad, can_stop_confirmed,
+    decide_stop,
+};
+use crate::decide::missing_facts;
+use crate::decide::stability::MIN_CHECK_INTERVAL;
+use crate::decide::verdict::compute_verdict;
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::can_stop::{CanStop, CanStopCluster};
-use crate::output::command_line::OwnFlags;
-use crate::output::progress::during;
-use crate::output::status::Status;
+use crate::output::can_stop::{CanStopCluster, CanStopReport};
+use crate::output::command_line::InheritedFlags;
+use crate::output::progress::with_spinner;
+use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
 /// What would stop, and the clusters that it affects.
-struct Question {
-    text: String,
+struct StopQuery {
+    subject: String,
     notes: Vec<String>,
     clusters: Vec<(Snapshot, StopScope)>,
 }
 
-/// Checks once, and a second time to confirm a yes.
-pub fn run(
-    request: &Request,
+/// Runs `can-stop`: checks once, and a second time to confirm a yes.
+pub fn run_can_stop(
+    request: &CommandLine,
     args: &cli::CanStopArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), true);
-    let depth = Depth {
-        exec: true,
+    let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), true);
+    let depth = ObserveOptions {
+        should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
+
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -56,221 +60,276 @@ pub fn run(
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?;
-        let mut first = during(
+        let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+
+        let mut first = with_spinner(
             process.terminal,
             "reading the clusters",
-            ask(&api, request, args, depth),
+            build_query(&api, request, args, depth),
         )
         .await?;
-        let beside = beside(&api, &first.clusters, depth).await;
+        let pod_context = read_pod_context(&api, &first.clusters, depth).await;
         let decisions: Vec<StopDecision> = first
             .clusters
             .iter()
-            .map(|(seen, stop)| can_stop(seen, stop, &beside))
+            .map(|(snapshot, stop_scope)| decide_stop(snapshot, stop_scope, &pod_context))
             .collect();
+
         if decisions.is_empty()
             || decisions
                 .iter()
-                .any(|decision| decision.answer() == Answer::No)
+                .any(|decision| decision.answer() == StopAnswer::No)
         {
             return Ok((first, None, decisions));
         }
-        printer.progress(&format!(
+
+        printer.print_progress(&format!(
             "the first check allows it; the second one follows in {} s",
-            APART.as_secs()
+            MIN_CHECK_INTERVAL.as_secs()
         ));
-        tokio::time::sleep(APART + Duration::from_millis(100)).await;
-        let again = join_all(
+        tokio::time::sleep(MIN_CHECK_INTERVAL + Duration::from_millis(100)).await;
+        let second_check = join_all(
             first
                 .clusters
                 .iter()
-                .map(|(seen, _)| observe::cluster(&api, &seen.target, depth)),
+                .map(|(snapshot, _)| observe::observe_cluster(&api, &snapshot.target, depth)),
         )
         .await;
-        let (mut clusters, mut second) = (Vec::new(), Vec::new());
-        for (cluster, again) in std::mem::take(&mut first.clusters).into_iter().zip(again) {
-            match again {
-                Ok(seen) => {
+
+        let mut clusters = Vec::new();
+        let mut second = Vec::new();
+        for (cluster, second_check) in std::mem::take(&mut first.clusters)
+            .into_iter()
+            .zip(second_check)
+        {
+            match second_check {
+                Ok(snapshot) => {
                     clusters.push(cluster);
-                    second.push(seen);
+                    second.push(snapshot);
                 }
                 // It was deleted between the two checks, so its pods do not matter any more.
-                Err(failure) if failure.kind == Kind::NotFound && args.pod.is_none() => {}
+                Err(failure) if failure.kind == FailureKind::NotFound && args.pod.is_none() => {}
                 Err(failure) => return Err(failure),
             }
         }
+
         first.clusters = clusters;
         let pairs = first.clusters.iter().zip(&second);
         let decisions = pairs
-            .map(|((before, stop), seen)| confirmed(before, seen, stop, &beside))
+            .map(|((before, stop_scope), snapshot)| {
+                can_stop_confirmed(before, snapshot, stop_scope, &pod_context)
+            })
             .collect();
         Ok((first, Some(second), decisions))
     };
+
     let (first, second, decisions) = match run_async(process.signals, work) {
         Ok(observed) => observed,
-        Err(failure) => return printer.fail(&failure),
+        Err(failure) => return printer.print_failure(&failure),
     };
-    let mut forbidden = false;
+
+    let mut is_forbidden = false;
     let clusters = first.clusters.iter().zip(&decisions).enumerate().map(
         |(index, ((before, _), decision))| {
             let after = second.as_ref().and_then(|second| second.get(index));
             let newest = after.unwrap_or(before);
             let checks: Vec<&Snapshot> = std::iter::once(before).chain(after).collect();
-            forbidden |= unobserved(newest)
-                .needed
+            is_forbidden |= missing_facts(newest)
+                .required
                 .iter()
                 .any(|gap| matches!(gap.why, Why::Forbidden(_)));
             CanStopCluster::new(
                 &checks,
-                &Status::new(newest, &verdict(newest), None, &flags),
+                &ClusterStatusReport::new(newest, &compute_verdict(newest), None, &flags),
                 decision,
             )
         },
     );
+
     let clusters = clusters.collect();
-    printer.show(&CanStop::new(first.text, clusters, first.notes, forbidden))
+    printer.print_result(&CanStopReport::new(
+        first.subject,
+        clusters,
+        first.notes,
+        is_forbidden,
+    ))
 }
 
-async fn ask(
+async fn build_query(
     api: &Api,
-    request: &Request,
+    request: &CommandLine,
     args: &cli::CanStopArgs,
-    depth: Depth,
-) -> Result<Question, Failure> {
+    depth: ObserveOptions,
+) -> Result<StopQuery, Failure> {
     if let Some(pod) = &args.pod {
-        return ask_pod(api, &pod.0, depth).await;
+        return build_pod_query(api, &pod.0, depth).await;
     }
-    let (text, nodes) = match (&args.node, &args.zone) {
+    let (subject, nodes) = match (&args.node, &args.zone) {
         (Some(node), _) => {
-            check_node(api, node).await?;
+            ensure_node_exists(api, node).await?;
             (format!("node {node}"), BTreeSet::from([node.clone()]))
         }
         (None, Some(zone)) => (format!("zone {zone}"), list_nodes_of_zone(api, zone).await?),
-        (None, None) => return Err(Failure::new(Kind::Usage, "name a pod, --node or --zone")),
+        (None, None) => {
+            return Err(Failure::new(
+                FailureKind::Usage,
+                "name a pod, --node or --zone",
+            ));
+        }
     };
-    let one = request.connection.namespace.as_deref();
-    let scope = one.map_or(Scope::AllNamespaces, Scope::Namespace);
-    let seen = observe::clusters(api, scope, depth, |seen| !on(seen, &nodes).is_empty()).await;
-    let seen = seen.map_err(|failure| match (failure.kind, one) {
-        (Kind::Forbidden, None) => {
+
+    let only_namespace = request.connection.namespace.as_deref();
+    let scope = only_namespace.map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace);
+    let snapshot = observe::observe_clusters(api, scope, depth, |snapshot| {
+        !members_on_nodes(snapshot, &nodes).is_empty()
+    })
+    .await;
+    let snapshot = snapshot.map_err(|failure| match (failure.kind, only_namespace) {
+        (FailureKind::Forbidden, None) => {
             failure.hint("a node is shared by all namespaces; -n checks only the clusters of one")
         }
         _ => failure,
     })?;
-    let notes = one.map(|namespace| {
+
+    let notes = only_namespace.map(|namespace| {
         format!(
             "only namespace {namespace} was checked: other namespaces may have servers there, too"
         )
     });
-    let clusters = seen.into_iter().map(|seen| {
-        let stop = StopScope {
-            ordinals: on(&seen, &nodes),
-            nodes: true,
-            load: Load::Quiet,
-            leave: Leave::EitherWay,
+    let clusters = snapshot.into_iter().map(|snapshot| {
+        let stop_scope = StopScope {
+            ordinals: members_on_nodes(&snapshot, &nodes),
+            includes_nodes: true,
+            tolerated_load: ToleratedLoad::Quiet,
+            leave_mode: LeaveMode::PossiblyAbrupt,
         };
-        (seen, stop)
+        (snapshot, stop_scope)
     });
-    Ok(Question {
-        text,
+
+    Ok(StopQuery {
+        subject,
         notes: notes.into_iter().collect(),
         clusters: clusters.collect(),
     })
 }
 
-/// The pods of a cluster on these nodes.
-fn on(seen: &Snapshot, nodes: &BTreeSet<String>) -> BTreeSet<Ordinal> {
-    let there = |ordinal: &Ordinal| {
-        let pod = seen.members[ordinal].pod.as_ref();
+/// The members of a cluster whose pods are on these nodes.
+fn members_on_nodes(snapshot: &Snapshot, nodes: &BTreeSet<String>) -> BTreeSet<Ordinal> {
+    let is_on_nodes = |ordinal: &Ordinal| {
+        let pod = snapshot.members[ordinal].pod.as_ref();
         pod.and_then(|pod| pod.node.as_ref())
             .is_some_and(|node| nodes.contains(node))
     };
-    seen.members.keys().copied().filter(there).collect()
+    snapshot
+        .members
+        .keys()
+        .copied()
+        .filter(is_on_nodes)
+        .collect()
 }
 
-async fn ask_pod(api: &Api, pod: &str, depth: Depth) -> Result<Question, Failure> {
+async fn build_pod_query(
+    api: &Api,
+    pod: &str,
+    depth: ObserveOptions,
+) -> Result<StopQuery, Failure> {
     let namespace = api.namespace();
-    let unknown = || {
+    let not_found = || {
         Failure::new(
-            Kind::NotFound,
+            FailureKind::NotFound,
             format!("there is no pod {pod} of a MariaDB StatefulSet in namespace {namespace}"),
         )
         .hint("`kubectl mariadb status` shows the pods of every cluster of the namespace")
     };
+
     let set = pod
         .rsplit_once('-')
         .map(|(set, _)| set)
-        .filter(|set| Ordinal::of_pod(set, pod).is_some())
-        .ok_or_else(unknown)?;
+        .filter(|set| Ordinal::from_pod_name(set, pod).is_some())
+        .ok_or_else(not_found)?;
     let target = Target {
         namespace: namespace.to_owned(),
         name: set.to_owned(),
     };
-    let seen = observe::cluster(api, &target, depth).await;
-    let seen = seen.map_err(|failure| {
-        if failure.kind == Kind::NotFound {
-            unknown()
+
+    let snapshot = observe::observe_cluster(api, &target, depth).await;
+    let snapshot = snapshot.map_err(|failure| {
+        if failure.kind == FailureKind::NotFound {
+            not_found()
         } else {
             failure
         }
     })?;
-    let ordinal = Ordinal::of_pod(set, pod)
-        .filter(|ordinal| seen.members.contains_key(ordinal))
-        .ok_or_else(unknown)?;
-    let stop = StopScope {
+
+    let ordinal = Ordinal::from_pod_name(set, pod)
+        .filter(|ordinal| snapshot.members.contains_key(ordinal))
+        .ok_or_else(not_found)?;
+    let stop_scope = StopScope {
         ordinals: BTreeSet::from([ordinal]),
-        nodes: false,
-        load: Load::Quiet,
-        leave: Leave::EitherWay,
+        includes_nodes: false,
+        tolerated_load: ToleratedLoad::Quiet,
+        leave_mode: LeaveMode::PossiblyAbrupt,
     };
-    Ok(Question {
-        text: format!("pod {namespace}/{pod}"),
+
+    Ok(StopQuery {
+        subject: format!("pod {namespace}/{pod}"),
         notes: Vec::new(),
-        clusters: vec![(seen, stop)],
+        clusters: vec![(snapshot, stop_scope)],
     })
 }
 
-/// PodDisruptionBudgets and local volumes, in parallel; optional facts have the time limit of a pod.
-async fn beside(api: &Api, clusters: &[(Snapshot, StopScope)], depth: Depth) -> PodContext {
+/// Reads PodDisruptionBudgets and local volumes in parallel. Like all optional facts, they have the
+/// time limit of a pod.
+async fn read_pod_context(
+    api: &Api,
+    clusters: &[(Snapshot, StopScope)],
+    depth: ObserveOptions,
+) -> PodContext {
     let namespaces: BTreeSet<&str> = clusters
         .iter()
-        .map(|(seen, _)| seen.target.namespace.as_str())
+        .map(|(snapshot, _)| snapshot.target.namespace.as_str())
         .collect();
-    let claims = clusters.iter().flat_map(|(seen, stop)| {
-        let own = stop
+    let claims = clusters.iter().flat_map(|(snapshot, stop_scope)| {
+        let claim_names = stop_scope
             .ordinals
             .iter()
-            .filter_map(|ordinal| seen.members.get(ordinal)?.pod.as_ref())
-            .flat_map(|pod| &pod.claims);
-        let own: BTreeSet<&String> = own.collect();
-        seen.objects
+            .filter_map(|ordinal| snapshot.members.get(ordinal)?.pod.as_ref())
+            .flat_map(|pod| &pod.claim_names);
+        let claim_names: BTreeSet<&String> = claim_names.collect();
+        snapshot
+            .objects
             .claims
             .known()
             .into_iter()
             .flatten()
-            .filter(move |claim| own.contains(&claim.name))
+            .filter(move |claim| claim_names.contains(&claim.name))
     });
-    let volumes: BTreeSet<&str> = claims.filter_map(|claim| claim.volume.as_deref()).collect();
+    let volumes: BTreeSet<&str> = claims
+        .filter_map(|claim| claim.volume_name.as_deref())
+        .collect();
+
     let budgets = join_all(
         namespaces
             .into_iter()
-            .map(|namespace| list_budgets(api, Scope::Namespace(namespace))),
+            .map(|namespace| list_budgets(api, NamespaceScope::Namespace(namespace))),
     );
-    let (budgets, volumes) = join(
-        observe::within(depth.pod_timeout, async { together(budgets.await) }),
-        observe::within(depth.pod_timeout, get_local_volumes(api, volumes)),
+    let (budgets, local_volumes) = join(
+        observe::fact_within(depth.pod_timeout, async { concat_facts(budgets.await) }),
+        observe::fact_within(depth.pod_timeout, get_local_volumes(api, volumes)),
     )
     .await;
-    PodContext { budgets, volumes }
+    PodContext {
+        budgets,
+        local_volumes,
+    }
 }
 
-/// All of them, or why some are not known.
-fn together<T>(facts: Vec<Fact<Vec<T>>>) -> Fact<Vec<T>> {
+/// Concatenates lists; the result is unknown if any of them is.
+fn concat_facts<T>(facts: Vec<Fact<Vec<T>>>) -> Fact<Vec<T>> {
     let mut all = Vec::new();
     for fact in facts {
         match fact {
-            Fact::Known(some) => all.extend(some),
+            Fact::Known(items) => all.extend(items),
             Fact::Unknown(why) => return Fact::Unknown(why),
         }
     }

@@ -1,20 +1,21 @@
-//! Which cluster a command is about.
+//! Selects the cluster that a command works on.
 
 use crate::api::Api;
-use crate::api::deployments::instead_of;
-use crate::api::objects::{Scope, list_stateful_sets};
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::deployments::explain_if_deployment;
+use crate::api::objects::{NamespaceScope, list_stateful_sets};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
-use crate::output::prompt::{can_choose, choose};
+use crate::output::prompt::{can_choose, prompt_choice};
 use crate::process::Terminal;
 
-/// The named StatefulSet, or the only one of the namespace. If there are several, the user chooses one at the terminal.
+/// Selects the named StatefulSet, or the only one of the namespace. If there are several, the user
+/// chooses one at the terminal.
 ///
 /// # Errors
-/// There is none; there are several, and none was chosen.
-pub async fn target(
+/// There is none, or there are several and none was chosen.
+pub async fn select_target(
     api: &Api,
     named: Option<String>,
     terminal: Terminal,
@@ -23,7 +24,8 @@ pub async fn target(
     if let Some(name) = named {
         return Ok(Target { namespace, name });
     }
-    let scope = Scope::Namespace(&namespace);
+
+    let scope = NamespaceScope::Namespace(&namespace);
     let mut names: Vec<String> = list_stateful_sets(api, scope, None)
         .await?
         .into_iter()
@@ -32,15 +34,17 @@ pub async fn target(
     let index = match names.len() {
         0 => {
             let text = format!("no StatefulSet in namespace {namespace} runs MariaDB");
-            let failure = Failure::new(Kind::NotFound, text).hint("name another namespace with -n");
-            return Err(instead_of(api, scope, None, failure).await);
+            let failure =
+                Failure::new(FailureKind::NotFound, text).hint("name another namespace with -n");
+            return Err(explain_if_deployment(api, scope, None, failure).await);
         }
         1 => 0,
         _ if can_choose(terminal) => {
-            let chosen = choose(&format!("Which cluster of namespace {namespace}?"), &names).await;
+            let chosen =
+                prompt_choice(&format!("Which cluster of namespace {namespace}?"), &names).await;
             chosen.ok_or_else(|| {
                 Failure::new(
-                    Kind::Declined,
+                    FailureKind::Declined,
                     "no cluster was chosen, and nothing was changed",
                 )
             })?
@@ -50,28 +54,33 @@ pub async fn target(
                 "namespace {namespace} has several clusters: {}",
                 names.join(", ")
             );
-            return Err(Failure::new(Kind::Usage, text).hint("name one of them"));
+            return Err(Failure::new(FailureKind::Usage, text).hint("name one of them"));
         }
     };
+
     Ok(Target {
         name: names.swap_remove(index),
         namespace,
     })
 }
 
-/// The cluster that a command changes; `--yes` requires its name.
-pub async fn changed_target(
+/// Selects the cluster for a command that changes it. With `--yes`, the user must name it.
+pub async fn select_target_to_change(
     api: &Api,
     named: Option<&TargetName>,
-    yes: bool,
+    assume_yes: bool,
     terminal: Terminal,
 ) -> Result<Target, Failure> {
     // A cluster from a list would not have been confirmed.
-    let terminal = if yes { Terminal::default() } else { terminal };
-    let found = target(api, named.map(|target| target.name().to_owned()), terminal).await?;
-    if yes && named.is_none() {
+    let terminal = if assume_yes {
+        Terminal::default()
+    } else {
+        terminal
+    };
+    let found = select_target(api, named.map(|target| target.name().to_owned()), terminal).await?;
+    if assume_yes && named.is_none() {
         return Err(Failure::new(
-            Kind::Usage,
+            FailureKind::Usage,
             "-y requires the name of the cluster".to_owned(),
         )
         .hint(format!("the only one is {}", found.name)));
@@ -79,13 +88,13 @@ pub async fn changed_target(
     Ok(found)
 }
 
-/// The set and the ordinal in the name of a pod.
-pub fn member(pod: &str) -> Option<(&str, Ordinal)> {
+/// Splits the name of a pod into the name of its StatefulSet and its ordinal.
+pub fn parse_pod_name(pod: &str) -> Option<(&str, Ordinal)> {
     pod.rsplit_once('-')
-        .and_then(|(set, _)| Some((set, Ordinal::of_pod(set, pod)?)))
+        .and_then(|(set, _)| Some((set, Ordinal::from_pod_name(set, pod)?)))
 }
 
-pub fn no_member(pod: &str, printer: &mut Printer) -> Exit {
+pub fn fail_invalid_pod_name(pod: &str, printer: &mut Printer) -> Exit {
     let text = format!("{pod} is no pod of a StatefulSet: their names end in a number");
-    printer.fail(&Failure::new(Kind::Usage, text))
+    printer.print_failure(&Failure::new(FailureKind::Usage, text))
 }

@@ -1,4 +1,4 @@
-//! `__complete`, and the program's other name `kubectl_complete-mariadb`: what to offer for the word under the cursor.
+//! Shell completion: `__complete`, and the program's second name `kubectl_complete-mariadb`.
 
 use std::time::Duration;
 
@@ -9,88 +9,104 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::flags::ConnectionFlags;
 use crate::api::names::{self, KubeconfigNames};
-use crate::api::objects::{Pods, Scope, list_pods, list_stateful_sets};
-use crate::cli::complete::{CursorContext, ExpectedWord, Names, Suggestion, place};
+use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
+use crate::cli::complete::{CursorContext, ExpectedWord, NameKind, Suggestion, parse_to_cursor};
 use crate::cli::duration;
 use crate::cli::global::ConnectionArgs;
 use crate::decide::rules;
 use crate::failure::{Exit, Failure};
-use crate::output::complete::{Completions, Otherwise};
+use crate::output::complete::{CompletionFallback, Completions};
 use crate::process::{Process, run_async};
 
-/// From the start of the program to its last line. Users do not wait longer for a completion.
-const LIMIT: Duration = Duration::from_millis(150);
-/// Sets a longer limit for a distant API server: TCP, TLS and the request are three round trips.
-const LIMIT_VARIABLE: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
-/// The part of it that the start of the program and its output take.
-const MARGIN: Duration = Duration::from_millis(15);
+/// The time limit of a completion, from the start of the program to its last line. Users do not
+/// wait longer.
+const COMPLETION_TIMEOUT: Duration = Duration::from_millis(150);
+/// The environment variable that sets a longer time limit for a distant API server: TCP, TLS and
+/// the request are three round trips.
+const TIMEOUT_VARIABLE: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
+/// The part of the time limit that is reserved for the start of the program and its output.
+const STARTUP_MARGIN: Duration = Duration::from_millis(15);
 
-/// What may follow `words`, whose last one is at the cursor. Failures are not printed: the message would appear in the middle of the
-/// line that is being typed.
-pub fn run(words: &[String], process: &Process) -> Completions {
+/// Completes the last of `words`, which is at the cursor. Failures are not printed: the message
+/// would appear in the middle of the line that is being typed.
+pub fn complete_words(words: &[String], process: &Process) -> Completions {
     let CursorContext {
-        what,
-        begun,
+        expected,
+        prefix: typed_prefix,
         connection,
-    } = place(words);
-    let (candidates, otherwise) = match what {
-        ExpectedWord::Words(words) => (words, Otherwise::Nothing),
-        ExpectedWord::Files => (Vec::new(), Otherwise::Files),
-        ExpectedWord::Nothing => (Vec::new(), Otherwise::Nothing),
+    } = parse_to_cursor(words);
+    let (candidates, otherwise) = match expected {
+        ExpectedWord::Words(words) => (words, CompletionFallback::Nothing),
+        ExpectedWord::Files => (Vec::new(), CompletionFallback::Files),
+        ExpectedWord::FreeText => (Vec::new(), CompletionFallback::Nothing),
         ExpectedWord::Names(names) => {
-            let found = connection
-                .map(|connection| named(names, &begun, &unattended(&connection), process));
+            let found = connection.map(|connection| {
+                suggest_names(
+                    names,
+                    &typed_prefix,
+                    &unattended_flags(&connection),
+                    process,
+                )
+            });
             (
                 found.and_then(Result::ok).unwrap_or_default(),
-                Otherwise::Nothing,
+                CompletionFallback::Nothing,
             )
         }
     };
-    Completions::new(candidates, &begun, otherwise)
+    Completions::new(candidates, &typed_prefix, otherwise)
 }
 
-fn named(
-    names: Names,
-    begun: &str,
+fn suggest_names(
+    names: NameKind,
+    typed_prefix: &str,
     flags: &ConnectionFlags,
     process: &Process,
 ) -> Result<Vec<Suggestion>, Failure> {
-    let plain = |names: Vec<String>| {
+    let without_description = |names: Vec<String>| {
         names
             .into_iter()
             .map(|name| Suggestion::new(name, ""))
             .collect()
     };
     let kubeconfig = |part: fn(KubeconfigNames) -> Vec<String>| {
-        names::kubeconfig(flags, &process.env, process.home.as_deref())
-            .map(|names| plain(part(names)))
+        names::read_kubeconfig_names(flags, &process.env, process.home.as_deref())
+            .map(|names| without_description(part(names)))
     };
+
     match names {
-        Names::Codes => Ok(codes()),
-        Names::Contexts => kubeconfig(|names| names.contexts),
-        Names::KubeconfigClusters => kubeconfig(|names| names.clusters),
-        Names::KubeconfigUsers => kubeconfig(|names| names.users),
-        Names::Namespaces => ask(flags, process, async |api| {
-            Ok(plain(names::namespaces(&api).await?))
+        NameKind::Codes => Ok(suggest_codes()),
+        NameKind::Contexts => kubeconfig(|names| names.contexts),
+        NameKind::KubeconfigClusters => kubeconfig(|names| names.clusters),
+        NameKind::KubeconfigUsers => kubeconfig(|names| names.users),
+        NameKind::Namespaces => query_with_timeout(flags, process, async |api| {
+            Ok(without_description(
+                names::list_namespace_names(&api).await?,
+            ))
         }),
-        Names::Nodes => ask(flags, process, async |api| {
-            Ok(plain(names::nodes(&api).await?))
+        NameKind::Nodes => query_with_timeout(flags, process, async |api| {
+            Ok(without_description(names::list_node_names(&api).await?))
         }),
-        Names::Clusters => ask(flags, process, async |api| clusters(&api, begun).await),
-        Names::Pods => ask(flags, process, async |api| pods(&api, begun).await),
+        NameKind::Clusters => query_with_timeout(flags, process, async |api| {
+            suggest_clusters(&api, typed_prefix).await
+        }),
+        NameKind::Pods => query_with_timeout(flags, process, async |api| {
+            suggest_pods(&api, typed_prefix).await
+        }),
     }
 }
 
-/// A credential plugin must not ask for a password while a line is being typed.
-fn unattended(connection: &ConnectionArgs) -> ConnectionFlags {
+/// The connection flags for a completion: a credential plugin must not ask for a password while a
+/// line is being typed.
+fn unattended_flags(connection: &ConnectionArgs) -> ConnectionFlags {
     ConnectionFlags {
-        unattended: true,
+        is_unattended: true,
         ..connection.into()
     }
 }
 
-fn codes() -> Vec<Suggestion> {
-    let findings = rules::catalog()
+fn suggest_codes() -> Vec<Suggestion> {
+    let findings = rules::all_rules()
         .iter()
         .map(|rule| Suggestion::new(rule.code, rule.title));
     findings
@@ -102,39 +118,43 @@ fn codes() -> Vec<Suggestion> {
         .collect()
 }
 
-/// Queries the API server within the time limit.
-fn ask(
+/// Queries the API server, and returns no suggestions if the time limit is exceeded.
+fn query_with_timeout(
     flags: &ConnectionFlags,
     process: &Process,
-    question: impl AsyncFnOnce(Api) -> Result<Vec<Suggestion>, Failure>,
+    query: impl AsyncFnOnce(Api) -> Result<Vec<Suggestion>, Failure>,
 ) -> Result<Vec<Suggestion>, Failure> {
     run_async(process.signals, async {
-        let end = Instant::now() + limit(process).saturating_sub(MARGIN);
+        let deadline = Instant::now() + completion_timeout(process).saturating_sub(STARTUP_MARGIN);
         let answer =
-            async { question(connect(flags, &process.env, process.home.as_deref()).await?).await };
-        tokio::time::timeout_at(end, answer)
+            async { query(connect(flags, &process.env, process.home.as_deref()).await?).await };
+        tokio::time::timeout_at(deadline, answer)
             .await
             .unwrap_or_else(|_| Ok(Vec::new()))
     })
 }
 
-fn limit(process: &Process) -> Duration {
+fn completion_timeout(process: &Process) -> Duration {
     process
         .env
-        .get(LIMIT_VARIABLE)
+        .get(TIMEOUT_VARIABLE)
         .and_then(|text| duration::parse(text).ok())
-        .unwrap_or(LIMIT)
+        .unwrap_or(COMPLETION_TIMEOUT)
 }
 
-/// StatefulSets that run MariaDB, and the operator's objects; with the prefix that was typed.
-async fn clusters(api: &Api, begun: &str) -> Result<Vec<Suggestion>, Failure> {
-    let kind = begun.split_once('/').map(|(kind, _)| format!("{kind}/"));
+/// Suggests StatefulSets that run MariaDB and the operator's `MariaDB` objects, with the `kind/`
+/// prefix that was typed.
+async fn suggest_clusters(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestion>, Failure> {
+    let kind = typed_prefix
+        .split_once('/')
+        .map(|(kind, _)| format!("{kind}/"));
     let (sets, objects) = join(
-        list_stateful_sets(api, Scope::Namespace(api.namespace()), None),
-        names::mariadbs(api, api.namespace()),
+        list_stateful_sets(api, NamespaceScope::Namespace(api.namespace()), None),
+        names::list_mariadb_names(api, api.namespace()),
     )
     .await;
-    // Without the operator, or the permission to list its objects, there are still the StatefulSets.
+    // Without the operator, or the permission to list its objects, there are still the
+    // StatefulSets.
     let objects = objects.unwrap_or_default();
     let objects = objects
         .into_iter()
@@ -142,52 +162,58 @@ async fn clusters(api: &Api, begun: &str) -> Result<Vec<Suggestion>, Failure> {
     let sets = sets.unwrap_or_default();
     let sets = sets
         .into_iter()
-        .map(|set| Suggestion::new(set.name, replicas(set.replicas)));
+        .map(|set| Suggestion::new(set.name, describe_stateful_set(set.replicas)));
+
     let mut found: Vec<Suggestion> = match kind.as_deref() {
         Some(kind) if kind.starts_with("mariadb") => objects.collect(),
         Some(_) => sets.collect(),
         // The operator names its set like its object: the object is more specific.
         None => objects.chain(sets).collect(),
     };
-    let mut seen = std::collections::BTreeSet::new();
-    found.retain(|candidate| seen.insert(candidate.word.clone()));
-    Ok(prefixed(kind.as_deref(), found))
+    let mut unique_words = std::collections::BTreeSet::new();
+    found.retain(|candidate| unique_words.insert(candidate.word.clone()));
+    Ok(with_kind_prefix(kind.as_deref(), found))
 }
 
-fn replicas(count: u32) -> String {
+fn describe_stateful_set(count: u32) -> String {
     format!(
         "StatefulSet, {count} {}",
         if count == 1 { "replica" } else { "replicas" }
     )
 }
 
-/// Pods of sets that run MariaDB.
-async fn pods(api: &Api, begun: &str) -> Result<Vec<Suggestion>, Failure> {
-    let scope = Scope::Namespace(api.namespace());
+/// Suggests the pods of StatefulSets that run MariaDB.
+async fn suggest_pods(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestion>, Failure> {
+    let scope = NamespaceScope::Namespace(api.namespace());
     let (sets, pods) = join(
         list_stateful_sets(api, scope, None),
-        list_pods(api, scope, &Pods::OfAnySet),
+        list_pods(api, scope, &PodFilter::AnyStatefulSet),
     )
     .await;
-    let (sets, pods) = (sets?, pods?);
+    let sets = sets?;
+    let pods = pods?;
+
     let found = pods.into_values().flatten().filter_map(|owned| {
         let set = sets
             .iter()
-            .find(|set| owned.controller.as_ref() == Some(&set.uid))?;
+            .find(|set| owned.controller_uid.as_ref() == Some(&set.uid))?;
         let node = owned.pod.node.as_deref().unwrap_or("no node");
         Some(Suggestion::new(
             &owned.pod.name,
             format!("{} on {node}", set.name),
         ))
     });
-    let kind = begun.split_once('/').map(|(kind, _)| format!("{kind}/"));
-    Ok(prefixed(kind.as_deref(), found.collect()))
+
+    let kind = typed_prefix
+        .split_once('/')
+        .map(|(kind, _)| format!("{kind}/"));
+    Ok(with_kind_prefix(kind.as_deref(), found.collect()))
 }
 
-fn prefixed(kind: Option<&str>, mut found: Vec<Suggestion>) -> Vec<Suggestion> {
+fn with_kind_prefix(kind: Option<&str>, mut found: Vec<Suggestion>) -> Vec<Suggestion> {
     let kind = kind.unwrap_or_default();
-    found
-        .iter_mut()
-        .for_each(|candidate| candidate.word.insert_str(0, kind));
+    for candidate in &mut found {
+        candidate.word.insert_str(0, kind);
+    }
     found
 }

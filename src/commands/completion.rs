@@ -1,62 +1,67 @@
-//! `completion --install`: the second name by which kubectl finds this program for what is being typed.
+//! `completion --install`: creates the second name of this program, by which kubectl calls it for
+//! shell completion.
 
 use std::env::{consts::EXE_SUFFIX, split_paths};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::cli::complete::KUBECTLS_NAME;
-use crate::failure::{Failure, Kind};
+use crate::cli::complete::COMPLETION_PROGRAM_NAME;
+use crate::failure::{Failure, FailureKind};
 
-const PROGRAM: &str = "kubectl-mariadb";
+const PROGRAM_NAME: &str = "kubectl-mariadb";
 
-/// Creates it in the folder where kubectl finds the plugin; returns its path.
+/// Creates the completion link in the folder where kubectl finds the plugin, and returns its path.
 ///
 /// # Errors
 /// The plugin is not on `path`, another file has the name, or the folder cannot be written.
-pub fn install(path: &str) -> Result<PathBuf, Failure> {
-    let program = format!("{PROGRAM}{EXE_SUFFIX}");
+pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
+    let program = format!("{PROGRAM_NAME}{EXE_SUFFIX}");
     let folder = split_paths(path)
         .find(|folder| folder.join(&program).is_file())
         .ok_or_else(|| {
             Failure::new(
-                Kind::NotFound,
-                format!("{PROGRAM} is in no folder of PATH, so kubectl does not find it"),
+                FailureKind::NotFound,
+                format!("{PROGRAM_NAME} is in no folder of PATH, so kubectl does not find it"),
             )
             .hint("move it into one of them, and try again")
         })?;
-    let link = folder.join(format!("{KUBECTLS_NAME}{EXE_SUFFIX}"));
-    let fails = |error: &io::Error| {
+
+    let link = folder.join(format!("{COMPLETION_PROGRAM_NAME}{EXE_SUFFIX}"));
+    let creation_failure = |error: &io::Error| {
         let hint = format!(
             "create it as a user who may write to {}: ln -s {program} {}",
             folder.display(),
             link.display()
         );
         Failure::new(
-            Kind::Other,
+            FailureKind::Other,
             format!("{} cannot be created: {error}", link.display()),
         )
         .hint(hint)
     };
+
     if link.symlink_metadata().is_ok() {
-        if !is_ours(&folder.join(&program), &link) {
+        if !is_our_link(&folder.join(&program), &link) {
             let hint = format!(
                 "if you do not need it, remove it and try again: rm {}",
                 link.display()
             );
             return Err(Failure::new(
-                Kind::Other,
+                FailureKind::Other,
                 format!("{} exists, and is another program", link.display()),
             )
             .hint(hint));
         }
-        std::fs::remove_file(&link).map_err(|error| fails(&error))?;
+        std::fs::remove_file(&link).map_err(|error| creation_failure(&error))?;
     }
-    created(&program, &link).map_err(|error| fails(&error))?;
+
+    create_link(&program, &link).map_err(|error| creation_failure(&error))?;
     Ok(link)
 }
 
-/// Whether `link` was made by an earlier installation: it leads to the program, or nowhere, or is its copy.
-fn is_ours(program: &Path, link: &Path) -> bool {
+/// Whether `link` was made by an earlier installation: it leads to the program, or nowhere, or is
+/// its copy.
+fn is_our_link(program: &Path, link: &Path) -> bool {
     let is_link = link
         .symlink_metadata()
         .is_ok_and(|found| found.is_symlink());
@@ -67,45 +72,16 @@ fn is_ours(program: &Path, link: &Path) -> bool {
     }
 }
 
-/// A relative link stays valid when the program is replaced by a newer version.
+/// Creates a relative link, which stays valid when the program is replaced by a newer version.
 #[cfg(unix)]
-fn created(program: &str, link: &Path) -> io::Result<()> {
+fn create_link(program: &str, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(program, link)
 }
 
 #[cfg(windows)]
-fn created(program: &str, link: &Path) -> io::Result<()> {
+fn create_link(program: &str, link: &Path) -> io::Result<()> {
     std::fs::copy(link.with_file_name(program), link).map(|_| ())
 }
 
 #[cfg(all(test, unix))]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_second_name_is_beside_the_program() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = format!("/nowhere:{}", folder.path().display());
-        let missing = install(&path).unwrap_err();
-        assert!(
-            missing.to_string().contains("in no folder of PATH"),
-            "{missing}"
-        );
-        std::fs::write(folder.path().join(PROGRAM), "program").unwrap();
-        let link = install(&path).unwrap();
-        assert_eq!(std::fs::read_to_string(&link).unwrap(), "program");
-        assert_eq!(install(&path).unwrap(), link, "again");
-        std::fs::remove_file(&link).unwrap();
-        std::os::unix::fs::symlink("/of/an/old/version", &link).unwrap();
-        install(&path).unwrap();
-        assert_eq!(std::fs::read_to_string(&link).unwrap(), "program");
-        std::fs::remove_file(&link).unwrap();
-        std::fs::write(&link, "of another program").unwrap();
-        let other = install(&path).unwrap_err();
-        assert!(other.to_string().contains("is another program"), "{other}");
-        assert_eq!(
-            std::fs::read_to_string(&link).unwrap(),
-            "of another program"
-        );
-    }
-}
+mod tests;

@@ -1,56 +1,62 @@
 //! Asks at the terminal for a password that the containers of a cluster do not have.
 
 use crate::api::Password;
-use crate::cli::Request;
-use crate::cli::global::Format;
-use crate::failure::{Failure, Kind};
-use crate::model::fact::{Fact, Obstacle, Why};
+use crate::cli::CommandLine;
+use crate::cli::global::OutputFormat;
+use crate::failure::{Failure, FailureKind};
+use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::snapshot::Snapshot;
 use crate::output::prompt;
 use crate::process::Process;
 
-/// Whether the user can be asked for a password: not if `--password-from` is given, and not if a program reads the output.
+/// Whether the user can be asked for a password: not if `--password-from` is given, and not if a
+/// program reads the output.
 #[must_use]
-pub fn may_be_asked(request: &Request, process: &Process) -> bool {
-    let for_people = matches!(request.output.format, Format::Table | Format::Wide);
+pub fn can_prompt_for_password(request: &CommandLine, process: &Process) -> bool {
+    let is_human_output = matches!(
+        request.output.format,
+        OutputFormat::Table | OutputFormat::Wide
+    );
     request.password_from.is_none()
-        && for_people
+        && is_human_output
         && process.terminal.stdin_is
         && process.terminal.stderr_is
 }
 
-/// Asks if a server of this cluster requires a password and its container has none. After an empty answer, the server stays
-/// unknown.
-///
-/// # Errors
-/// The terminal cannot be read.
-pub fn ask(
-    seen: &Snapshot,
-    request: &Request,
+/// Prompts for a password if a server of this cluster requires one and its container has none.
+/// After an empty answer, the server stays unknown. Fails if the terminal cannot be read.
+pub fn prompt_if_password_missing(
+    snapshot: &Snapshot,
+    request: &CommandLine,
     process: &Process,
 ) -> Result<Option<Password>, Failure> {
-    let wants = |server: &Fact<_>| {
+    let lacks_password = |server: &Fact<_>| {
         matches!(
             server,
             Fact::Unknown(Why::NoSql {
-                obstacle: Obstacle::NoPassword,
+                obstacle: SqlObstacle::NoPassword,
                 ..
             })
         )
     };
-    if !may_be_asked(request, process) || !seen.members.values().any(|member| wants(&member.server))
+    if !can_prompt_for_password(request, process)
+        || !snapshot
+            .members
+            .values()
+            .any(|member| lacks_password(&member.server))
     {
         return Ok(None);
     }
-    let answer = prompt::password(&format!(
+
+    let answer = prompt::prompt_password(&format!(
         "Password of the root account of {}",
-        seen.target.name
+        snapshot.target.name
     ));
     let answer = answer.map_err(|problem| {
         Failure::new(
-            Kind::Other,
+            FailureKind::Other,
             format!("the password cannot be read: {problem}"),
         )
     })?;
-    Ok(Password::typed(answer))
+    Ok(Password::from_input(answer))
 }

@@ -1,4 +1,5 @@
-//! One file per verb. No decisions, no formatting.
+//! One module for each command. They connect the layers; decisions and formatting belong in
+//! `decide` and `output`.
 
 pub mod backup;
 pub mod can_stop;

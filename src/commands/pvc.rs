@@ -1,54 +1,54 @@
-//! `pvc list`.
+//! The `pvc list` command.
 
 use crate::api::connect::connect;
-use crate::api::objects::Scope;
-use crate::api::secret::with_password;
-use crate::carry_out::helper::Helpers;
+use crate::api::objects::NamespaceScope;
+use crate::api::secret::with_password_from_secret;
+use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::volumes::list;
-use crate::carry_out::{Consent, Mode};
-use crate::cli::Request;
+use crate::carry_out::{Consent, RunMode};
+use crate::cli::CommandLine;
 use crate::cli::pvc::PvcListArgs;
 use crate::cli::write::DryRun;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
-use crate::observe::Depth;
+use crate::observe::ObserveOptions;
 use crate::output::Printer;
 use crate::output::progress::WaitIndicator;
-use crate::output::prompt::{Asker, Confirmation};
-use crate::output::volumes::{VolumeList, helper_question};
-use crate::process::{Process, limited, run_async, until_interrupted};
+use crate::output::prompt::{Confirmation, Prompter};
+use crate::output::volumes::{VolumeList, render_helper_plan};
+use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
-pub fn list(
-    request: &Request,
+pub fn run_pvc_list(
+    request: &CommandLine,
     args: &PvcListArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let (mut asker, waiting) = (
-        Asker::new(process),
-        WaitIndicator::new(process.terminal, "reading volumes"),
-    );
-    let depth = Depth {
-        exec: true,
+    let mut asker = Prompter::new(process);
+    let waiting = WaitIndicator::new(process.terminal, "reading volumes");
+    let depth = ObserveOptions {
+        should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
-    let mut agree = async |target: &Target, planned: &[Helper]| {
-        waiting.aside();
-        printer.brief(|out| helper_question(target, planned, out));
+
+    let mut confirm_helpers = async |target: &Target, planned: &[Helper]| {
+        waiting.hide();
+        printer.print_to_stderr(|out| render_helper_plan(target, planned, out));
         let answer = if args.write.yes {
             Confirmation::Yes
         } else {
             asker.confirm("Create these helper pods?", printer).await
         };
-        waiting.back();
+        waiting.unhide();
         match answer {
             Confirmation::Yes => Consent::Given,
             Confirmation::No => Consent::Declined,
             Confirmation::NoTerminal => Consent::NoTerminal,
         }
     };
+
     let work = async {
         let api = Box::pin(connect(
             &(&request.connection).into(),
@@ -56,67 +56,75 @@ pub fn list(
             process.home.as_deref(),
         ))
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), args.all_namespaces)
-            .await?
-            .showing_changes(args.write.show_requests);
+        let api =
+            with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
+                .await?
+                .with_change_logging(args.write.show_requests);
+
         let namespace = api.namespace().to_owned();
-        let helpers = Helpers::new(&api, &namespace, process.clock, process.pace.check);
+        let helpers = HelperRunner::new(&api, &namespace, process.clock, process.pace.check);
         let scope = if args.all_namespaces {
-            Scope::AllNamespaces
+            NamespaceScope::AllNamespaces
         } else {
-            Scope::Namespace(&namespace)
+            NamespaceScope::Namespace(&namespace)
         };
-        let listing = list::Listing {
+        let lister = list::VolumeLister {
             api: &api,
             scope,
-            only: args.target.as_ref(),
-            inspect: args.inspect,
+            cluster_filter: args.target.as_ref(),
+            should_inspect: args.inspect,
             depth,
-            mode: mode(args.write.dry_run),
+            mode: run_mode(args.write.dry_run),
             helpers: &helpers,
         };
-        let run = limited(
+
+        let run = with_time_limit(
             args.write.timeout,
             "nothing was changed",
-            Box::pin(listing.run(&mut agree)),
+            Box::pin(lister.list(&mut confirm_helpers)),
         );
         let found = until_interrupted(process.signals, run).await;
-        let left = until_interrupted(process.signals, async {
+
+        let remaining_helpers = until_interrupted(process.signals, async {
             Ok(Box::pin(helpers.remove_all()).await)
         })
         .await;
-        tidied(found, left)
+        with_cleanup_result(found, remaining_helpers)
     };
-    let found = run_async(false, waiting.during(Box::pin(work)));
+
+    let found = run_async(false, waiting.show_during(Box::pin(work)));
     match found {
-        Ok((found, left)) => printer.show(&VolumeList::new(&found, left)),
-        Err(failure) => printer.fail(&failure),
+        Ok((found, remaining_helpers)) => {
+            printer.print_result(&VolumeList::new(&found, remaining_helpers))
+        }
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-const fn mode(dry_run: DryRun) -> Mode {
+const fn run_mode(dry_run: DryRun) -> RunMode {
     match dry_run {
-        DryRun::None => Mode::Do,
-        DryRun::Client => Mode::Plan,
-        DryRun::Server => Mode::Prove,
+        DryRun::None => RunMode::Execute,
+        DryRun::Client => RunMode::ClientDryRun,
+        DryRun::Server => RunMode::ServerDryRun,
     }
 }
 
-/// The result and the helper pods that are left; a failure names them in its message.
-fn tidied<T>(
+/// Combines the result with the helper pods that could not be removed. A failure names them in its
+/// message.
+fn with_cleanup_result<T>(
     found: Result<T, Failure>,
-    left: Result<Vec<String>, Failure>,
+    remaining_helpers: Result<Vec<String>, Failure>,
 ) -> Result<(T, Vec<String>), Failure> {
-    match (found, left) {
-        (Ok(found), Ok(left)) => Ok((found, left)),
+    match (found, remaining_helpers) {
+        (Ok(found), Ok(remaining_helpers)) => Ok((found, remaining_helpers)),
         (Ok(_), Err(failure)) => Err(failure),
-        (Err(failure), Ok(left)) if left.is_empty() => Err(failure),
-        (Err(failure), Ok(left)) => Err(failure.and(&format!(
+        (Err(failure), Ok(remaining_helpers)) if remaining_helpers.is_empty() => Err(failure),
+        (Err(failure), Ok(remaining_helpers)) => Err(failure.with_detail(&format!(
             "not removed yet: {}, which end by themselves",
-            left.join(", ")
+            remaining_helpers.join(", ")
         ))),
         (Err(failure), Err(_)) => {
-            Err(failure.and("its helper pods may still exist; they end by themselves"))
+            Err(failure.with_detail("its helper pods may still exist; they end by themselves"))
         }
     }
 }

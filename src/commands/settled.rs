@@ -1,45 +1,52 @@
-//! `status --settled`.
+//! The `status --settled` command.
 
 use std::time::Duration;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::Scope;
-use crate::api::secret::with_password;
-use crate::cli::{self, Request};
-use crate::decide::settled::{APART, settled};
-use crate::decide::verdict::verdict;
+use crate::api::objects::NamespaceScope;
+use crate::api::secret::with_password_from_secret;
+use crate::cli::{self, CommandLine};
+use crate::decide::stability::{MIN_CHECK_INTERVAL, compare_checks};
+use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
 use crate::model::snapshot::Snapshot;
-use crate::model::unmade::Unmade;
-use crate::observe::{self, Depth, Fleet};
+use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
-use crate::output::command_line::OwnFlags;
-use crate::output::status::Status;
+use crate::output::command_line::InheritedFlags;
+use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
 use super::missing_password;
-use super::status::{nothing, show};
+use super::status::{no_cluster_failure, show_statuses};
 
-/// Checks twice, and shows the second check and whether both agree.
-pub fn run(
-    request: &Request,
+/// Runs `status --settled`: checks twice, and shows the second check and whether both agree.
+pub fn run_settled_status(
+    request: &CommandLine,
     args: &cli::StatusArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let flags = OwnFlags::new(
+    let flags = InheritedFlags::new(
         &request.connection,
         request.password_from.as_ref(),
         args.all_namespaces,
     );
-    let judged =
-        |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
-    let depth = Depth {
-        exec: !args.no_exec,
+    let cluster_status = |snapshot: &Snapshot| {
+        ClusterStatusReport::new(
+            snapshot,
+            &compute_verdict(snapshot),
+            args.fail_on.min_severity(),
+            &flags,
+        )
+    };
+    let depth = ObserveOptions {
+        should_exec: !args.no_exec,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
+
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -47,76 +54,97 @@ pub fn run(
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
-        let mut first = check(&api, args, depth).await?;
-        let typed = match &first.clusters[..] {
-            [only] if !args.all_namespaces => missing_password::ask(only, request, process)?,
+        let api =
+            with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
+                .await?;
+
+        let mut first = observe_selection(&api, args, depth).await?;
+        let entered_password = match &first.clusters[..] {
+            [only] if !args.all_namespaces => {
+                missing_password::prompt_if_password_missing(only, request, process)?
+            }
             _ => None,
         };
-        let api = if let Some(password) = typed {
+        let api = if let Some(password) = entered_password {
             let api = api.with_password(password);
-            first = check(&api, args, depth).await?;
+            first = observe_selection(&api, args, depth).await?;
             api
         } else {
             api
         };
-        for seen in &first.clusters {
-            printer.progress(&format!("first check: {}", verdict(seen).headline));
+
+        for snapshot in &first.clusters {
+            printer.print_progress(&format!(
+                "first check: {}",
+                compute_verdict(snapshot).headline
+            ));
         }
-        printer.progress(&format!(
+        printer.print_progress(&format!(
             "the second check follows in {} s",
-            APART.as_secs()
+            MIN_CHECK_INTERVAL.as_secs()
         ));
-        tokio::time::sleep(APART + Duration::from_millis(100)).await;
-        Ok((first, check(&api, args, depth).await?))
+        tokio::time::sleep(MIN_CHECK_INTERVAL + Duration::from_millis(100)).await;
+        Ok((first, observe_selection(&api, args, depth).await?))
     };
+
     let (first, second) = match run_async(process.signals, work) {
         Ok(checks) => checks,
-        Err(failure) => return printer.fail(&failure),
+        Err(failure) => return printer.print_failure(&failure),
     };
-    let both = |seen: &Snapshot| {
-        let status = judged(seen);
+
+    let settled_status = |snapshot: &Snapshot| {
+        let status = cluster_status(snapshot);
         match first
             .clusters
             .iter()
-            .find(|before| before.target == seen.target)
+            .find(|before| before.target == snapshot.target)
         {
-            Some(before) => status.settled(before, settled(before, seen)),
+            Some(before) => status.with_stability(before, compare_checks(before, snapshot)),
             // It did not exist at the first check.
-            None => status.settled(seen, settled(seen, seen)),
+            None => status.with_stability(snapshot, compare_checks(snapshot, snapshot)),
         }
     };
     // Whether an object has a StatefulSet does not change back and forth: one check is enough.
-    let on_paper = |unmade: &Unmade| Status::of_unmade(unmade, args.fail_on.severity(), &flags);
+    let unmade_status = |unmade: &UncreatedCluster| {
+        ClusterStatusReport::without_stateful_set(unmade, args.fail_on.min_severity(), &flags)
+    };
+
     let items = second
         .clusters
         .iter()
-        .map(both)
-        .chain(second.unmade.iter().map(on_paper))
+        .map(settled_status)
+        .chain(second.without_stateful_set.iter().map(unmade_status))
         .collect();
-    show(
+    show_statuses(
         items,
-        second.unlisted.as_ref(),
+        second.incomplete_reason.as_ref(),
         args.all_namespaces,
         printer,
     )
 }
 
-async fn check(api: &Api, args: &cli::StatusArgs, depth: Depth) -> Result<Fleet, Failure> {
+async fn observe_selection(
+    api: &Api,
+    args: &cli::StatusArgs,
+    depth: ObserveOptions,
+) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
-        return Ok(Fleet::from(observe::found(api, target, depth).await?));
+        return Ok(Fleet::from(
+            observe::observe_named_target(api, target, depth).await?,
+        ));
     }
+
     let scope = if args.all_namespaces {
-        Scope::AllNamespaces
+        NamespaceScope::AllNamespaces
     } else {
-        Scope::Namespace(api.namespace())
+        NamespaceScope::Namespace(api.namespace())
     };
-    let fleet = observe::fleet(api, scope, args.selector.as_deref(), depth, |_| ()).await?;
+    let fleet = observe::observe_fleet(api, scope, args.selector.as_deref(), depth, |_| ()).await?;
     if fleet.is_empty() {
-        Err(nothing(
+        Err(no_cluster_failure(
             scope,
             args.selector.as_deref(),
-            fleet.unlisted.as_ref(),
+            fleet.incomplete_reason.as_ref(),
         ))
     } else {
         Ok(fleet)

@@ -1,141 +1,184 @@
-//! `status`.
+//! The `status` command.
 
 use crate::api::Password;
 use crate::api::connect::connect;
-use crate::api::deployments::instead_of;
-use crate::api::objects::Scope;
-use crate::api::secret::with_password;
-use crate::cli::{self, Request};
-use crate::decide::verdict::verdict;
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::deployments::explain_if_deployment;
+use crate::api::objects::NamespaceScope;
+use crate::api::secret::with_password_from_secret;
+use crate::cli::{self, CommandLine};
+use crate::decide::verdict::compute_verdict;
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
-use crate::model::unmade::Unmade;
-use crate::observe::{self, Depth, Fleet};
+use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
-use crate::output::command_line::OwnFlags;
-use crate::output::progress::during;
-use crate::output::status::{Status, StatusList};
+use crate::output::command_line::InheritedFlags;
+use crate::output::progress::with_spinner;
+use crate::output::status::{ClusterStatusReport, StatusList};
 use crate::process::{Process, run_async};
 
 use super::missing_password;
 
-/// Checks once, and shows one cluster in full or several in a row each.
-pub fn run(
-    request: &Request,
+/// Runs `status`: checks once, and shows one cluster in full, or several with a row each.
+pub fn run_status(
+    request: &CommandLine,
     args: &cli::StatusArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let flags = OwnFlags::new(
+    let flags = InheritedFlags::new(
         &request.connection,
         request.password_from.as_ref(),
         args.all_namespaces,
     );
-    let judged =
-        |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
-    let on_paper = |unmade: &Unmade| Status::of_unmade(unmade, args.fail_on.severity(), &flags);
-    let mut check = async |typed: Option<Password>| {
+    let cluster_status = |snapshot: &Snapshot| {
+        ClusterStatusReport::new(
+            snapshot,
+            &compute_verdict(snapshot),
+            args.fail_on.min_severity(),
+            &flags,
+        )
+    };
+    let unmade_status = |unmade: &UncreatedCluster| {
+        ClusterStatusReport::without_stateful_set(unmade, args.fail_on.min_severity(), &flags)
+    };
+
+    let mut check = async |entered_password: Option<Password>| {
         let api = connect(
             &(&request.connection).into(),
             &process.env,
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
-        let api = if let Some(password) = typed {
+        let api =
+            with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
+                .await?;
+        let api = if let Some(password) = entered_password {
             api.with_password(password)
         } else {
             api
         };
-        let depth = Depth {
-            exec: !args.no_exec,
+        let depth = ObserveOptions {
+            should_exec: !args.no_exec,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
+
         if let Some(target) = &args.target {
-            return Ok(Fleet::from(observe::found(&api, target, depth).await?));
+            return Ok(Fleet::from(
+                observe::observe_named_target(&api, target, depth).await?,
+            ));
         }
+
         let scope = if args.all_namespaces {
-            Scope::AllNamespaces
+            NamespaceScope::AllNamespaces
         } else {
-            Scope::Namespace(api.namespace())
+            NamespaceScope::Namespace(api.namespace())
         };
-        let mut fleet = observe::fleet(&api, scope, args.selector.as_deref(), depth, |seen| {
-            printer.value(&judged(seen));
-        })
-        .await?;
+        let mut fleet =
+            observe::observe_fleet(&api, scope, args.selector.as_deref(), depth, |snapshot| {
+                printer.print_if_jsonl(&cluster_status(snapshot));
+            })
+            .await?;
         // The table of several clusters prints no commands.
         if let [only] = fleet.clusters.as_mut_slice() {
-            observe::nodes_of_waiting_pods(&api, only, depth).await;
-            only.objects.scheduled_backup =
-                observe::cron_jobs::last_scheduled_backup(&api, &only.target, depth.pod_timeout)
-                    .await;
+            observe::add_claim_nodes_if_unschedulable(&api, only, depth).await;
+            only.objects.scheduled_backup = observe::cron_jobs::read_last_scheduled_backup(
+                &api,
+                &only.target,
+                depth.pod_timeout,
+            )
+            .await;
         }
-        fleet
-            .unmade
-            .iter()
-            .for_each(|unmade| printer.value(&on_paper(unmade)));
+        for unmade in &fleet.without_stateful_set {
+            printer.print_if_jsonl(&unmade_status(unmade));
+        }
+
         if !fleet.is_empty() {
             return Ok(fleet);
         }
-        let failure = nothing(scope, args.selector.as_deref(), fleet.unlisted.as_ref());
-        Err(instead_of(&api, scope, None, failure).await)
+        let failure = no_cluster_failure(
+            scope,
+            args.selector.as_deref(),
+            fleet.incomplete_reason.as_ref(),
+        );
+        Err(explain_if_deployment(&api, scope, None, failure).await)
     };
-    let mut check = |typed| {
+
+    let mut check = |entered_password| {
         run_async(
             process.signals,
-            during(process.terminal, "reading the cluster", check(typed)),
+            with_spinner(
+                process.terminal,
+                "reading the cluster",
+                check(entered_password),
+            ),
         )
     };
+
     let mut observed = check(None);
     if let Ok(Fleet {
-        clusters, unmade, ..
+        clusters,
+        without_stateful_set,
+        ..
     }) = &observed
-        && let ([only], []) = (&clusters[..], &unmade[..])
+        && let ([only], []) = (&clusters[..], &without_stateful_set[..])
         && !args.all_namespaces
     {
-        match missing_password::ask(only, request, process) {
+        match missing_password::prompt_if_password_missing(only, request, process) {
             Ok(None) => {}
-            Ok(typed) => observed = check(typed),
-            Err(failure) => return printer.fail(&failure),
+            Ok(entered_password) => observed = check(entered_password),
+            Err(failure) => return printer.print_failure(&failure),
         }
     }
+
     match observed {
         Ok(Fleet {
             clusters,
-            unmade,
-            unlisted,
+            without_stateful_set,
+            incomplete_reason,
         }) => {
             let items = clusters
                 .iter()
-                .map(judged)
-                .chain(unmade.iter().map(on_paper))
+                .map(cluster_status)
+                .chain(without_stateful_set.iter().map(unmade_status))
                 .collect();
-            show(items, unlisted.as_ref(), args.all_namespaces, printer)
+            show_statuses(
+                items,
+                incomplete_reason.as_ref(),
+                args.all_namespaces,
+                printer,
+            )
         }
-        Err(failure) => printer.fail(&failure),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// One cluster in full, or a row for each.
-pub(super) fn show(
-    mut items: Vec<Status>,
+/// Shows a single cluster in full, or else a table with a row for each.
+pub(super) fn show_statuses(
+    mut items: Vec<ClusterStatusReport>,
     unlisted: Option<&Why>,
-    always_rows: bool,
+    always_as_table: bool,
     printer: &mut Printer,
 ) -> Exit {
     match items.pop() {
-        Some(only) if items.is_empty() && !always_rows => printer.show(&only.unlisted(unlisted)),
+        Some(only) if items.is_empty() && !always_as_table => {
+            printer.print_result(&only.with_listing_error(unlisted))
+        }
         last => {
             items.extend(last);
-            printer.show(&StatusList::new(items).unlisted(unlisted))
+            printer.print_result(&StatusList::new(items).with_listing_error(unlisted))
         }
     }
 }
 
-pub(super) fn nothing(scope: Scope<'_>, selector: Option<&str>, unlisted: Option<&Why>) -> Failure {
-    let mut failure = no_set(scope, selector);
+pub(super) fn no_cluster_failure(
+    scope: NamespaceScope<'_>,
+    selector: Option<&str>,
+    unlisted: Option<&Why>,
+) -> Failure {
+    let mut failure = no_stateful_set_failure(scope, selector);
     if let Some(why) = unlisted {
         failure.message = format!(
             "{}; MariaDB objects without one could not be listed: {why}",
@@ -145,16 +188,16 @@ pub(super) fn nothing(scope: Scope<'_>, selector: Option<&str>, unlisted: Option
     failure
 }
 
-fn no_set(scope: Scope<'_>, selector: Option<&str>) -> Failure {
+fn no_stateful_set_failure(scope: NamespaceScope<'_>, selector: Option<&str>) -> Failure {
     let labels = selector
         .map(|selector| format!(" with the labels {selector}"))
         .unwrap_or_default();
     match scope {
-        Scope::Namespace(namespace) => {
-            Failure::new(Kind::NotFound, format!("no StatefulSet{labels} in namespace {namespace} runs MariaDB"))
+        NamespaceScope::Namespace(namespace) => {
+            Failure::new(FailureKind::NotFound, format!("no StatefulSet{labels} in namespace {namespace} runs MariaDB"))
                 .hint("use -n for another namespace, or -A for all")
         }
-        Scope::AllNamespaces => Failure::new(Kind::NotFound, format!("no StatefulSet{labels} in any namespace runs MariaDB"))
+        NamespaceScope::AllNamespaces => Failure::new(FailureKind::NotFound, format!("no StatefulSet{labels} in any namespace runs MariaDB"))
             .hint("check that this is the right API server: `kubectl config get-contexts`, then --context"),
     }
 }

@@ -1,31 +1,36 @@
-//! `verify-data`.
+//! The `verify-data` command.
 
 use std::time::{Duration, Instant};
 
 use crate::api::PodRef;
 use crate::api::connect::connect;
-use crate::api::secret::with_password;
-use crate::cli::{Request, VerifyData};
-use crate::decide::sql::{On, SqlEffect, choose};
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::secret::with_password_from_secret;
+use crate::cli::{CommandLine, VerifyDataArgs};
+use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::is_database_name;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
-use crate::observe::comparison::{Reader, compare};
-use crate::observe::{self, Depth};
+use crate::observe::comparison::{ComparisonReader, compare_table};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::verified::Verified;
-use crate::process::{Process, limited, run_async};
+use crate::output::verified::VerifyDataReport;
+use crate::process::{Process, run_async, with_time_limit};
 
-use super::cluster::changed_target;
+use super::cluster::select_target_to_change;
 
-/// Between two lines about the progress.
-const OFTEN: Duration = Duration::from_secs(10);
+/// Minimum interval between two progress lines.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Compares the rows of all servers.
-pub fn run(request: &Request, args: &VerifyData, process: &Process, printer: &mut Printer) -> Exit {
+/// Runs `verify-data`: compares the rows of all servers.
+pub fn run_verify_data(
+    request: &CommandLine,
+    args: &VerifyDataArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -33,92 +38,109 @@ pub fn run(request: &Request, args: &VerifyData, process: &Process, printer: &mu
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?;
-        let target = changed_target(&api, args.target.as_ref(), false, process.terminal).await?;
-        let depth = Depth {
-            exec: true,
+        let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+        let target =
+            select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
+
+        let depth = ObserveOptions {
+            should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let seen = observe::cluster(&api, &target, depth).await?;
-        let comparing = Box::pin(comparing(&api, &seen, args, printer));
-        limited(args.timeout, "not all tables were compared", comparing).await
+        let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+        let comparison = Box::pin(compare_servers(&api, &snapshot, args, printer));
+        with_time_limit(args.timeout, "not all tables were compared", comparison).await
     };
+
     match run_async(process.signals, work) {
-        Ok(verified) => printer.show(&verified),
-        Err(failure) => printer.fail(&failure),
+        Ok(verified) => printer.print_result(&verified),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-async fn comparing(
+async fn compare_servers(
     api: &crate::api::Api,
-    seen: &Snapshot,
-    args: &VerifyData,
+    snapshot: &Snapshot,
+    args: &VerifyDataArgs,
     printer: &mut Printer,
-) -> Result<Verified, Failure> {
-    let topology = Topology::of(seen);
+) -> Result<VerifyDataReport, Failure> {
+    let topology = Topology::from_snapshot(snapshot);
     if !matches!(topology, Topology::Galera | Topology::Replication { .. }) {
         let text = format!(
             "{} has no servers that replicate from each other, so there is nothing to compare",
-            seen.target.name
+            snapshot.target.name
         );
-        return Err(Failure::new(Kind::Refused, text));
+        return Err(Failure::new(FailureKind::Refused, text));
     }
+
     let is_galera = topology == Topology::Galera;
-    let first = choose(seen, &On::Primary, SqlEffect::Reads)?.ordinal;
-    let open = async |ordinal: Ordinal| {
-        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        Reader::open(api, &pod, is_galera)
+    let primary = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
+    let open_reader = async |ordinal: Ordinal| {
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        ComparisonReader::open(api, &pod, is_galera)
             .await
             .map_err(|denied| (pod.name, Why::from(denied).to_string()))
     };
-    let mut reference = open(first).await.map_err(|(pod, why)| {
-        Failure::new(Kind::Unobserved, format!("{pod} cannot be read: {why}"))
+    let mut reference = open_reader(primary).await.map_err(|(pod, why)| {
+        Failure::new(
+            FailureKind::Unobserved,
+            format!("{pod} cannot be read: {why}"),
+        )
     })?;
-    let (mut others, mut unread) = (Vec::new(), Vec::new());
-    for (ordinal, member) in seen.expected().filter(|(ordinal, _)| *ordinal != first) {
+
+    let mut others = Vec::new();
+    let mut unread_members = Vec::new();
+    for (ordinal, member) in snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| *ordinal != primary)
+    {
         let opened = match &member.server.known() {
-            Ok(_) => open(ordinal).await,
-            Err(why) => Err((seen.pod_name(ordinal), why.to_string())),
+            Ok(_) => open_reader(ordinal).await,
+            Err(why) => Err((snapshot.pod_name(ordinal), why.to_string())),
         };
         match opened {
             Ok(reader) => others.push(reader),
-            Err(problem) => unread.push(problem),
+            Err(problem) => unread_members.push(problem),
         }
     }
-    if others.is_empty() && unread.is_empty() {
+    if others.is_empty() && unread_members.is_empty() {
         let text = format!(
             "{} is the only server of {}, so there is nothing to compare",
-            reference.pod, seen.target.name
+            reference.pod, snapshot.target.name
         );
-        return Err(Failure::new(Kind::Refused, text));
+        return Err(Failure::new(FailureKind::Refused, text));
     }
+
     let tables = reference
-        .tables()
+        .list_tables()
         .await
-        .map_err(|why| Failure::new(Kind::Unobserved, why))?;
-    let wanted = |database: &String| args.database.is_empty() || args.database.contains(database);
+        .map_err(|why| Failure::new(FailureKind::Unobserved, why))?;
+    let is_selected =
+        |database: &String| args.database.is_empty() || args.database.contains(database);
     if let Some(missing) = args
         .database
         .iter()
         .find(|name| !tables.iter().any(|table| table.database == **name))
     {
         return Err(Failure::new(
-            Kind::NotFound,
+            FailureKind::NotFound,
             format!("{} has no database {missing} with tables", reference.pod),
         ));
     }
     let tables: Vec<_> = tables
         .into_iter()
-        .filter(|table| is_database_name(&table.database) && wanted(&table.database))
+        .filter(|table| is_database_name(&table.database) && is_selected(&table.database))
         .collect();
-    let (mut last, mut rows, mut compared) = (Instant::now(), 0, Vec::new());
+
+    let mut last_report = Instant::now();
+    let mut rows = 0;
+    let mut compared = Vec::new();
     for (index, table) in tables.iter().enumerate() {
-        let told = |count: u64| {
+        let report_progress = |count: u64| {
             rows += count;
-            if last.elapsed() >= OFTEN {
-                last = Instant::now();
-                printer.progress(&format!(
+            if last_report.elapsed() >= PROGRESS_INTERVAL {
+                last_report = Instant::now();
+                printer.print_progress(&format!(
                     "{rows} rows so far; table {} of {}: {}.{}",
                     index + 1,
                     tables.len(),
@@ -127,12 +149,13 @@ async fn comparing(
                 ));
             }
         };
-        compared.push(compare(&mut reference, &mut others, table, told).await);
+        compared.push(compare_table(&mut reference, &mut others, table, report_progress).await);
     }
-    Ok(Verified::new(
-        &seen.target,
+
+    Ok(VerifyDataReport::new(
+        &snapshot.target,
         &reference.pod,
         compared,
-        unread,
+        unread_members,
     ))
 }

@@ -1,4 +1,4 @@
-//! `version`.
+//! The `version` command.
 
 use std::collections::BTreeMap;
 
@@ -6,76 +6,88 @@ use futures::future::join3;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::Scope;
-use crate::api::secret::with_password;
+use crate::api::objects::NamespaceScope;
+use crate::api::secret::with_password_from_secret;
 use crate::api::versions;
-use crate::cli::{self, Request};
-use crate::decide::versions::Servers;
+use crate::cli::{self, CommandLine};
+use crate::decide::versions::VersionGroup;
 use crate::failure::{Exit, Failure};
 use crate::model::fact::{Fact, Why};
 use crate::model::operator_version::OperatorDeployment;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::progress::during;
-use crate::output::version::{ClientVersion, ClusterVersions, Versions};
+use crate::output::progress::with_spinner;
+use crate::output::version::{ClientVersion, ClusterVersions, VersionReport};
 use crate::process::{Process, run_async};
 
-const CLIENT: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+const CLIENT_VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
-/// The results of three queries. Only the version of the client is required: no failure here ends the command.
-type Seen = (
+/// The versions of Kubernetes, the operators and the clusters. Each may be unknown, because only
+/// the version of the client is required.
+type ObservedVersions = (
     Fact<String>,
     Fact<Vec<OperatorDeployment>>,
     Fact<Vec<ClusterVersions>>,
 );
 
-pub fn run(
-    request: &Request,
+pub fn run_version(
+    request: &CommandLine,
     args: &cli::VersionArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
     if args.client {
-        return printer.show(&ClientVersion {
-            client_version: CLIENT.to_owned(),
+        return printer.print_result(&ClientVersion {
+            client_version: CLIENT_VERSION.to_owned(),
         });
     }
-    let depth = Depth {
-        exec: true,
+
+    let depth = ObserveOptions {
+        should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
-    let ask = async {
+    let work = async {
         let api = connect(
             &(&request.connection).into(),
             &process.env,
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
-        let clusters = clusters(&api, args.all_namespaces, depth);
+        let api =
+            with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
+                .await?;
+        let clusters = read_cluster_versions(&api, args.all_namespaces, depth);
         Ok(join3(
-            versions::kubernetes(&api),
-            versions::operators(&api),
+            versions::get_kubernetes_version(&api),
+            versions::list_operator_deployments(&api),
             clusters,
         )
         .await)
     };
-    let seen = run_async(
+
+    let observed = run_async(
         process.signals,
-        during(process.terminal, "reading the versions", ask),
+        with_spinner(process.terminal, "reading the versions", work),
     );
-    let (kubernetes, operators, clusters) = match seen {
-        Ok(seen) => seen,
-        Err(failure) if failure.exit() == Exit::Interrupted => return printer.fail(&failure),
-        Err(failure) => nothing(&failure),
+    let (kubernetes, operators, clusters) = match observed {
+        Ok(observed) => observed,
+        Err(failure) if failure.exit_code() == Exit::Interrupted => {
+            return printer.print_failure(&failure);
+        }
+        Err(failure) => all_unknown(&failure),
     };
-    printer.show(&Versions::new(CLIENT, &kubernetes, &operators, clusters))
+    printer.print_result(&VersionReport::new(
+        CLIENT_VERSION,
+        &kubernetes,
+        &operators,
+        clusters,
+    ))
 }
 
-fn nothing(failure: &Failure) -> Seen {
+fn all_unknown(failure: &Failure) -> ObservedVersions {
     let why = || Why::Failed(failure.message.clone());
     (
         Fact::Unknown(why()),
@@ -84,31 +96,36 @@ fn nothing(failure: &Failure) -> Seen {
     )
 }
 
-async fn clusters(api: &Api, everywhere: bool, depth: Depth) -> Fact<Vec<ClusterVersions>> {
-    let scope = if everywhere {
-        Scope::AllNamespaces
+async fn read_cluster_versions(
+    api: &Api,
+    all_namespaces: bool,
+    depth: ObserveOptions,
+) -> Fact<Vec<ClusterVersions>> {
+    let scope = if all_namespaces {
+        NamespaceScope::AllNamespaces
     } else {
-        Scope::Namespace(api.namespace())
+        NamespaceScope::Namespace(api.namespace())
     };
-    match observe::clusters(api, scope, depth, |_| true).await {
-        Ok(seen) => Fact::Known(seen.iter().map(versions_of).collect()),
+    match observe::observe_clusters(api, scope, depth, |_| true).await {
+        Ok(snapshots) => Fact::Known(snapshots.iter().map(cluster_versions).collect()),
         Err(failure) => Fact::Unknown(Why::Failed(failure.message)),
     }
 }
 
-fn versions_of(seen: &Snapshot) -> ClusterVersions {
+fn cluster_versions(snapshot: &Snapshot) -> ClusterVersions {
     let mut known: BTreeMap<Version, Vec<String>> = BTreeMap::new();
     let mut unknown = Vec::new();
-    for (ordinal, member) in &seen.members {
-        let pod = seen.pod_name(*ordinal);
+    for (ordinal, member) in &snapshot.members {
+        let pod = snapshot.pod_name(*ordinal);
         match member.server.known() {
             Ok(server) => known.entry(server.version.clone()).or_default().push(pod),
             Err(why) => unknown.push((pod, why.into())),
         }
     }
+
     let servers = known
         .into_iter()
-        .map(|(version, pods)| Servers { version, pods })
+        .map(|(version, pods)| VersionGroup { version, pods })
         .collect();
-    ClusterVersions::new(&seen.target, servers, unknown)
+    ClusterVersions::new(&snapshot.target, servers, unknown)
 }

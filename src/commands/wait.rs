@@ -1,4 +1,4 @@
-//! `wait`.
+//! The `wait` command.
 
 use std::time::Duration;
 
@@ -6,35 +6,41 @@ use tokio::time::{Instant, timeout};
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::{Scope, get_stateful_set, list_stateful_sets};
-use crate::api::secret::with_password;
-use crate::cli::{self, Request};
+use crate::api::objects::{NamespaceScope, get_stateful_set, list_stateful_sets};
+use crate::api::secret::with_password_from_secret;
+use crate::cli::{self, CommandLine};
 use crate::decide::finding::Severity;
-use crate::decide::verdict::verdict;
-use crate::decide::wish::{WaitProgress, Waiting};
-use crate::failure::{Exit, Failure, Kind};
+use crate::decide::verdict::compute_verdict;
+use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::snapshot::Snapshot;
-use crate::observe::Depth;
-use crate::observe::watch::{View, Watched, Watching};
+use crate::observe::ObserveOptions;
+use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::output::Printer;
-use crate::output::command_line::OwnFlags;
-use crate::output::status::Status;
-use crate::output::waited::{WaitReporter, Waited};
+use crate::output::command_line::InheritedFlags;
+use crate::output::status::ClusterStatusReport;
+use crate::output::waited::{WaitReport, WaitReporter};
 use crate::process::{Process, run_async};
 
-use super::status::nothing;
-use super::watch::may_not;
+use super::status::no_cluster_failure;
+use super::watch::watch_forbidden_failure;
 
-/// Servers are queried so often that a change is known within half a second.
-const EVERY: Duration = Duration::from_millis(400);
+/// The interval between two samples of a server, so that a change is known within half a second.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Waits until two checks meet all conditions, and shows the last one.
-pub fn run(request: &Request, args: &cli::Wait, process: &Process, printer: &mut Printer) -> Exit {
-    let begun = Instant::now();
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
-    let mut last: Option<Snapshot> = None;
-    let mut missing = vec!["the cluster has not been read yet".to_owned()];
+/// Runs `wait`: waits until two checks meet all conditions, and shows the last one.
+pub fn run_wait(
+    request: &CommandLine,
+    args: &cli::WaitArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let started_at = Instant::now();
+    let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
+    let mut last_snapshot: Option<Snapshot> = None;
+    let mut unmet_conditions = vec!["the cluster has not been read yet".to_owned()];
+
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -42,105 +48,134 @@ pub fn run(request: &Request, args: &cli::Wait, process: &Process, printer: &mut
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?;
-        let set = find(&api, args).await?;
-        let depth = Depth {
-            exec: true,
+        let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+        let set = find_stateful_set(&api, args).await?;
+        let depth = ObserveOptions {
+            should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let mut watching = Watching::start(&api, &Watched::one(&set), depth, EVERY);
-        let met = until_met(&mut watching, args, printer, &mut last, &mut missing);
+
+        let mut watching = ClusterWatch::start(
+            &api,
+            &WatchSelection::from_stateful_set(&set),
+            depth,
+            SAMPLE_INTERVAL,
+        );
+        let met = wait_until_met(
+            &mut watching,
+            args,
+            printer,
+            &mut last_snapshot,
+            &mut unmet_conditions,
+        );
         if args.timeout.is_zero() {
             met.await
         } else {
             timeout(args.timeout, met).await.unwrap_or(Ok(()))
         }
     };
-    let ended = run_async(process.signals, work);
-    let exit = match ended {
-        Ok(()) if missing.is_empty() => Exit::Ok,
+
+    let result = run_async(process.signals, work);
+    let exit = match result {
+        Ok(()) if unmet_conditions.is_empty() => Exit::Ok,
         Ok(()) => Exit::TimedOut,
-        Err(failure) if failure.kind == Kind::Interrupted => Exit::Interrupted,
-        Err(failure) => return printer.fail(&failure),
+        Err(failure) if failure.kind == FailureKind::Interrupted => Exit::Interrupted,
+        Err(failure) => return printer.print_failure(&failure),
     };
-    let status =
-        last.map(|seen| Status::new(&seen, &verdict(&seen), Some(Severity::Error), &flags));
-    printer.show(&Waited::new(
+
+    let status = last_snapshot.map(|snapshot| {
+        ClusterStatusReport::new(
+            &snapshot,
+            &compute_verdict(&snapshot),
+            Some(Severity::Error),
+            &flags,
+        )
+    });
+    printer.print_result(&WaitReport::new(
         &args.wishes,
         exit,
-        begun.elapsed(),
-        missing,
+        started_at.elapsed(),
+        unmet_conditions,
         status,
     ))
 }
 
-/// Every view is one check; `missing` is what the newest one lacks.
-async fn until_met(
-    watching: &mut Watching,
-    args: &cli::Wait,
+/// Checks each new view until the conditions are met. `unmet_conditions` holds what the newest view
+/// lacks.
+async fn wait_until_met(
+    watching: &mut ClusterWatch,
+    args: &cli::WaitArgs,
     printer: &mut Printer,
-    last: &mut Option<Snapshot>,
-    missing: &mut Vec<String>,
+    last_snapshot: &mut Option<Snapshot>,
+    unmet_conditions: &mut Vec<String>,
 ) -> Result<(), Failure> {
-    let mut waiting = Waiting::new(args.wishes.clone());
-    let mut said = WaitReporter::new(&args.wishes);
+    let mut waiting = ConditionWaiter::new(args.wishes.clone());
+    let mut reporter = WaitReporter::new(&args.wishes);
     loop {
-        let View {
+        let ClustersView {
             mut clusters,
-            lost,
-            forbidden,
-        } = watching.next().await;
-        if let Some(permission) = forbidden {
-            return Err(may_not(&permission));
+            outage,
+            missing_permission,
+        } = watching.next_view().await;
+        if let Some(permission) = missing_permission {
+            return Err(watch_forbidden_failure(&permission));
         }
-        let seen = clusters.pop();
-        let lacks = match (&lost, &seen) {
-            (Some(lost), _) => vec![lost.why.clone()],
+
+        let snapshot = clusters.pop();
+        let unmet = match (&outage, &snapshot) {
+            (Some(outage), _) => vec![outage.reason.clone()],
             (None, None) => vec!["the StatefulSet does not exist any more".to_owned()],
-            (None, Some(seen)) => match waiting.check(seen) {
+            (None, Some(snapshot)) => match waiting.evaluate(snapshot) {
                 WaitProgress::Done => Vec::new(),
                 WaitProgress::Confirming => {
                     vec!["met in one check; a second one must confirm it".to_owned()]
                 }
-                WaitProgress::NotYet(lacks) => lacks,
-                WaitProgress::Never(why) => {
+                WaitProgress::NotYet(unmet) => unmet,
+                WaitProgress::Impossible(why) => {
                     return Err(Failure::new(
-                        Kind::Other,
+                        FailureKind::Other,
                         format!("the condition can never be met: {why}"),
                     ));
                 }
                 WaitProgress::Forbidden(permission) => {
-                    return Err(
-                        Failure::new(Kind::Forbidden, format!("you may not {permission}"))
-                            .hint("the condition cannot be checked without this permission"),
-                    );
+                    return Err(Failure::new(
+                        FailureKind::Forbidden,
+                        format!("you may not {permission}"),
+                    )
+                    .hint("the condition cannot be checked without this permission"));
                 }
             },
         };
-        *missing = lacks;
-        *last = seen.or(last.take());
-        if missing.is_empty() {
+
+        *unmet_conditions = unmet;
+        *last_snapshot = snapshot.or(last_snapshot.take());
+        if unmet_conditions.is_empty() {
             return Ok(());
         }
-        said.say(missing, printer);
+        reporter.report_missing(unmet_conditions, printer);
     }
 }
 
-/// The set that is named, or the only one.
-async fn find(api: &Api, args: &cli::Wait) -> Result<StatefulSet, Failure> {
+/// Finds the StatefulSet that is named, or the only one of the namespace.
+async fn find_stateful_set(api: &Api, args: &cli::WaitArgs) -> Result<StatefulSet, Failure> {
     let namespace = api.namespace();
     if let Some(target) = &args.target {
         return get_stateful_set(api, namespace, target.name()).await;
     }
-    let mut sets = list_stateful_sets(api, Scope::Namespace(namespace), None).await?;
+
+    let mut sets = list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await?;
     match sets.len() {
-        0 => Err(nothing(Scope::Namespace(namespace), None, None)),
+        0 => Err(no_cluster_failure(
+            NamespaceScope::Namespace(namespace),
+            None,
+            None,
+        )),
         1 => Ok(sets.remove(0)),
         count => {
             let names: Vec<&str> = sets.iter().map(|set| set.name.as_str()).collect();
             Err(Failure::new(
-                Kind::Usage,
+                FailureKind::Usage,
                 format!(
                     "namespace {namespace} has {count} clusters: {}",
                     names.join(", ")

@@ -1,59 +1,71 @@
-//! `status --watch`.
+//! The `status --watch` command.
 
 use std::time::Duration;
 
 use crate::api::Password;
 use crate::api::connect::connect;
-use crate::api::objects::{Scope, get_stateful_set, list_stateful_sets};
-use crate::api::secret::with_password;
-use crate::cli::global::Format;
-use crate::cli::{self, Request};
-use crate::decide::verdict::verdict;
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::objects::{NamespaceScope, get_stateful_set, list_stateful_sets};
+use crate::api::secret::with_password_from_secret;
+use crate::cli::global::OutputFormat;
+use crate::cli::{self, CommandLine};
+use crate::decide::verdict::compute_verdict;
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::snapshot::Snapshot;
-use crate::observe::watch::{View, Watched, Watching};
-use crate::observe::{self, Depth};
+use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::command_line::OwnFlags;
-use crate::output::status::{Status, StatusHistory};
-use crate::process::keys::{Keys, ScreenSignal, ScreenSignals};
+use crate::output::command_line::InheritedFlags;
+use crate::output::status::{ClusterStatusReport, StatusHistory};
+use crate::process::keys::{KeyReader, ScreenSignal, ScreenSignalListener};
 use crate::process::{Process, Terminal, run_async};
 
 use super::missing_password;
-use super::status::nothing;
+use super::status::no_cluster_failure;
 
-/// From one sample of a server to the next.
-const EVERY: Duration = Duration::from_secs(1);
+/// The interval between two samples of a server.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Shows every change until the user quits; `q` returns the exit code of the last verdict, Ctrl-C that of an interruption.
-pub fn run(
-    request: &Request,
+/// Runs `status --watch`: shows every change until the user quits. `q` returns the exit code of the
+/// last verdict, Ctrl-C that of an interruption.
+pub fn run_status_watch(
+    request: &CommandLine,
     args: &cli::StatusArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    if let Some(form) = unsuitable(printer.format()) {
-        return printer.fail(&form);
+    if let Some(failure) = unsupported_format_failure(printer.format()) {
+        return printer.print_failure(&failure);
     }
-    let flags = OwnFlags::new(
+
+    let flags = InheritedFlags::new(
         &request.connection,
         request.password_from.as_ref(),
         args.all_namespaces,
     );
-    let judged =
-        |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
-    let mut shown = StatusHistory::new(args.all_namespaces);
-    // Before single keys are read, which the password is not.
-    let typed = match first_password(request, args, process) {
-        Ok(typed) => typed,
-        Err(failure) => return printer.fail(&failure),
+    let cluster_status = |snapshot: &Snapshot| {
+        ClusterStatusReport::new(
+            snapshot,
+            &compute_verdict(snapshot),
+            args.fail_on.min_severity(),
+            &flags,
+        )
     };
+    let mut history = StatusHistory::new(args.all_namespaces);
+
+    // Ask before the terminal switches to reading single keys, because the password is read as a
+    // line.
+    let entered_password = match prompt_for_password_once(request, args, process) {
+        Ok(entered_password) => entered_password,
+        Err(failure) => return printer.print_failure(&failure),
+    };
+
     // With `| less` the keys are those of less.
     let terminal = Terminal {
-        stdin_is: process.terminal.stdin_is && printer.is_live(),
+        stdin_is: process.terminal.stdin_is && printer.can_show_live(),
         ..process.terminal
     };
-    let mut keys = Keys::of(terminal, &mut process.stdin);
+    let mut keys = KeyReader::new(terminal, &mut process.stdin);
+
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -61,71 +73,80 @@ pub fn run(
             process.home.as_deref(),
         )
         .await?;
-        let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
-        let api = if let Some(password) = typed {
+        let api =
+            with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
+                .await?;
+        let api = if let Some(password) = entered_password {
             api.with_password(password)
         } else {
             api
         };
-        let depth = Depth {
-            exec: !args.no_exec,
+        let depth = ObserveOptions {
+            should_exec: !args.no_exec,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let watched = find(&api, args).await?;
-        let mut signals = ScreenSignals::of(terminal);
-        let mut watching = Watching::start(&api, &watched, depth, EVERY);
+
+        let watched = select_watched(&api, args).await?;
+        let mut signals = ScreenSignalListener::new(terminal);
+        let mut watching = ClusterWatch::start(&api, &watched, depth, SAMPLE_INTERVAL);
         loop {
-            let still_read = tokio::select! {
-                view = watching.next() => {
-                    let View { clusters, lost, forbidden } = view;
-                    if let Some(permission) = forbidden {
-                        return Err(may_not(&permission));
+            let is_output_open = tokio::select! {
+                view = watching.next_view() => {
+                    let ClustersView { clusters, outage, missing_permission } = view;
+                    if let Some(permission) = missing_permission {
+                        return Err(watch_forbidden_failure(&permission));
                     }
-                    shown.take(clusters.iter().map(judged).map(|status| status.lost(lost.as_ref())).collect(), lost.as_ref());
-                    shown.show(printer)
+                    history.record_check(clusters.iter().map(cluster_status).map(|status| status.with_connection_loss(outage.as_ref())).collect(), outage.as_ref());
+                    history.print_changes(printer)
                 }
-                signal = signals.next() => match signal {
+                signal = signals.next_signal() => match signal {
                     ScreenSignal::Redraw => {
-                        printer.redraw();
-                        shown.show(printer)
+                        printer.invalidate_live_screen();
+                        history.print_changes(printer)
                     }
                     ScreenSignal::Suspend => {
-                        printer.give_back();
+                        printer.end_live_screen();
                         keys.suspend();
                         true
                     }
                 },
-                () = keys.quit() => return Ok(()),
+                () = keys.wait_for_quit() => return Ok(()),
             };
-            if !still_read {
+            if !is_output_open {
                 return Ok(());
             }
         }
     };
-    let ended = run_async(process.signals, work);
+
+    let result = run_async(process.signals, work);
     drop(keys);
-    match ended {
-        Ok(()) => shown.end(printer),
-        Err(failure) if failure.kind == Kind::Interrupted => {
-            shown.end(printer);
+    match result {
+        Ok(()) => history.finish(printer),
+        Err(failure) if failure.kind == FailureKind::Interrupted => {
+            history.finish(printer);
             Exit::Interrupted
         }
-        Err(failure) => printer.fail(&failure),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// The password for one cluster whose containers have none: asked for once, after a check that is not shown.
-fn first_password(
-    request: &Request,
+/// Prompts once for the password of a single cluster whose containers have none, after a check that
+/// is not shown.
+fn prompt_for_password_once(
+    request: &CommandLine,
     args: &cli::StatusArgs,
     process: &Process,
 ) -> Result<Option<Password>, Failure> {
-    if !missing_password::may_be_asked(request, process) || args.all_namespaces || args.no_exec {
+    if !missing_password::can_prompt_for_password(request, process)
+        || args.all_namespaces
+        || args.no_exec
+    {
         return Ok(None);
     }
-    let depth = Depth {
-        exec: true,
+
+    let depth = ObserveOptions {
+        should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
@@ -136,59 +157,67 @@ fn first_password(
             process.home.as_deref(),
         )
         .await?;
-        let target = match find(&api, args).await? {
-            Watched::One { target, .. } => target,
-            Watched::Many { .. } => return Ok(None),
+        let target = match select_watched(&api, args).await? {
+            WatchSelection::One { target, .. } => target,
+            WatchSelection::Many { .. } => return Ok(None),
         };
-        observe::cluster(&api, &target, depth).await.map(Some)
+        observe::observe_cluster(&api, &target, depth)
+            .await
+            .map(Some)
     };
+
     match run_async(process.signals, check)? {
-        Some(seen) => missing_password::ask(&seen, request, process),
+        Some(snapshot) => missing_password::prompt_if_password_missing(&snapshot, request, process),
         None => Ok(None),
     }
 }
 
-/// Several documents of these formats in one output cannot be parsed.
-fn unsuitable(format: Format) -> Option<Failure> {
-    let form = match format {
-        Format::Table | Format::Wide | Format::Jsonl => return None,
-        Format::Json => "json",
-        Format::Yaml => "yaml",
-        Format::Name => "name",
+/// The failure for an output format that is a single document, because several of them in one
+/// output cannot be parsed.
+fn unsupported_format_failure(format: OutputFormat) -> Option<Failure> {
+    let format_name = match format {
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Jsonl => return None,
+        OutputFormat::Json => "json",
+        OutputFormat::Yaml => "yaml",
+        OutputFormat::Name => "name",
     };
     Some(
         Failure::new(
-            Kind::Usage,
-            format!("--watch cannot be used with -o {form}, which is a single document"),
+            FailureKind::Usage,
+            format!("--watch cannot be used with -o {format_name}, which is a single document"),
         )
         .hint("use -o jsonl for a document per change, or omit --watch"),
     )
 }
 
-/// Objects are followed by listing and watching them.
-pub(super) fn may_not(permission: &str) -> Failure {
-    Failure::new(Kind::Forbidden, format!("you may not {permission}")).hint(format!(
+/// The failure if the user may not list or watch the objects of a cluster.
+pub(super) fn watch_forbidden_failure(permission: &str) -> Failure {
+    Failure::new(FailureKind::Forbidden, format!("you may not {permission}")).hint(format!(
         "you need the permission to {permission}, and to watch the same"
     ))
 }
 
-/// One cluster if one is named or there is only one, else all of them.
-async fn find(api: &crate::api::Api, args: &cli::StatusArgs) -> Result<Watched, Failure> {
+/// Selects one cluster if one is named or there is only one, else all of them.
+async fn select_watched(
+    api: &crate::api::Api,
+    args: &cli::StatusArgs,
+) -> Result<WatchSelection, Failure> {
     if let Some(target) = &args.target {
-        return Ok(Watched::one(
+        return Ok(WatchSelection::from_stateful_set(
             &get_stateful_set(api, api.namespace(), target.name()).await?,
         ));
     }
+
     let scope = if args.all_namespaces {
-        Scope::AllNamespaces
+        NamespaceScope::AllNamespaces
     } else {
-        Scope::Namespace(api.namespace())
+        NamespaceScope::Namespace(api.namespace())
     };
     let sets = list_stateful_sets(api, scope, args.selector.as_deref()).await?;
     match &sets[..] {
-        [] => Err(nothing(scope, args.selector.as_deref(), None)),
-        [only] if !args.all_namespaces => Ok(Watched::one(only)),
-        _ => Ok(Watched::Many {
+        [] => Err(no_cluster_failure(scope, args.selector.as_deref(), None)),
+        [only] if !args.all_namespaces => Ok(WatchSelection::from_stateful_set(only)),
+        _ => Ok(WatchSelection::Many {
             namespace: (!args.all_namespaces).then(|| api.namespace().to_owned()),
             labels: args.selector.clone(),
         }),

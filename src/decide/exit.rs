@@ -2,178 +2,198 @@
 
 use crate::failure::Exit;
 use crate::model::disk::ServerProcess;
-use crate::model::fact::{Fact, Obstacle, Why};
+use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Container, ContainerState};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::finding::{Finding, Severity};
 
-/// Facts that a check should have, and lacks.
+/// The facts that a check of the cluster could not read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Unobserved {
-    /// Without these there is no full verdict: exit code 4, or 8 if a permission is missing.
-    pub needed: Vec<Gap>,
-    /// These are optional: that they are missing does not change the exit code.
-    pub extra: Vec<Gap>,
+pub struct MissingFacts {
+    /// Facts without which there is no full verdict: exit code 4, or 8 if a permission is missing.
+    pub required: Vec<MissingFact>,
+    /// Facts whose absence does not change the exit code.
+    pub optional: Vec<MissingFact>,
 }
 
 /// One fact that is not known.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gap {
-    /// `server`, `files`, `log`, or the name of a kind of objects: `nodes`.
+pub struct MissingFact {
+    /// Which fact is missing: `server`, `files`, `log`, or a kind of objects such as `nodes`.
     pub fact: &'static str,
-    /// The pod it is about; `None`: the whole cluster.
+    /// The pod that the fact is about, or `None` for the whole cluster.
     pub pod: Option<String>,
     pub why: Why,
 }
 
 /// What one check could not read.
 ///
-/// A server or its files are *required* facts if the database container runs but could not be queried: no response in time, no
-/// permission, a rejected password, no client, an unknown error. A member that is known to be down counts as read: a missing pod, a
-/// container that is waiting, crashing or ended, a server that hangs, and a container that responds while its server opens no SQL
-/// socket, as long as the files show what it does instead. Those are findings of the families 1xx to 3xx. What was intentionally not
-/// queried (`--no-exec`) is not required either; it only prevents the verdict Healthy.
+/// A server or its files are *required* facts if the database container runs but could not be
+/// queried: no response in time, no permission, a rejected password, no client, an unknown error. A
+/// member that is known to be down counts as read: a missing pod, a container that is waiting,
+/// crashing or ended, a server that hangs, and a container that responds while its server opens no
+/// SQL socket, as long as the files show what it does instead. Those are findings of the families
+/// 1xx to 3xx. What was intentionally not queried (`--no-exec`) is not required either; it only
+/// prevents the verdict Healthy.
 #[must_use]
-pub fn unobserved(seen: &Snapshot) -> Unobserved {
-    let mut gaps = Unobserved::default();
-    for (ordinal, member) in &seen.members {
-        if !runs(seen, member) {
+pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
+    let mut missing = MissingFacts::default();
+    for (ordinal, member) in &snapshot.members {
+        if !is_container_running(snapshot, member) {
             continue;
         }
-        let mut need = |fact, why: &Why| {
-            gaps.needed.push(Gap {
+
+        let mut add_required = |fact, why: &Why| {
+            missing.required.push(MissingFact {
                 fact,
-                pod: Some(seen.pod_name(*ordinal)),
+                pod: Some(snapshot.pod_name(*ordinal)),
                 why: why.clone(),
             });
         };
-        match standing(seen, *ordinal) {
-            Standing::Unseen(why) if *why != Why::NotAsked => need("server", why),
+        match server_availability(snapshot, *ordinal) {
+            ServerAvailability::Unknown(why) if *why != Why::NotAsked => {
+                add_required("server", why);
+            }
             _ => {}
         }
         match &member.files {
             Fact::Unknown(Why::NotAsked | Why::NotRunning(_)) | Fact::Known(_) => {}
-            Fact::Unknown(why) => need("files", why),
+            Fact::Unknown(why) => add_required("files", why),
         }
     }
-    for start in &seen.failed_starts {
+
+    for start in &snapshot.failed_starts {
         if let Err(why) = start.failure.known() {
-            gaps.extra.push(Gap {
+            missing.optional.push(MissingFact {
                 fact: "log",
                 pod: Some(start.pod.clone()),
                 why: why.clone(),
             });
         }
     }
-    let objects = &seen.objects;
-    let mut extra = |fact, why: Option<&Why>| {
+
+    let objects = &snapshot.objects;
+    let mut add_optional = |fact, why: Option<&Why>| {
         if let Some(why) = why.filter(|why| **why != Why::NotAsked) {
-            gaps.extra.push(Gap {
+            missing.optional.push(MissingFact {
                 fact,
                 pod: None,
                 why: why.clone(),
             });
         }
     };
-    extra("persistentvolumeclaims", objects.claims.known().err());
-    extra("services", objects.services.known().err());
-    extra("endpointslices", objects.endpoint_slices.known().err());
-    extra("nodes", objects.nodes.known().err());
-    extra("events", objects.events.known().err());
+    add_optional("persistentvolumeclaims", objects.claims.known().err());
+    add_optional("services", objects.services.known().err());
+    add_optional("endpointslices", objects.endpoint_slices.known().err());
+    add_optional("nodes", objects.nodes.known().err());
+    add_optional("events", objects.events.known().err());
+
     if let Some(operator) = objects.manager.operator() {
-        extra("mariadbs", operator.view.known().err());
+        add_optional("mariadbs", operator.view.known().err());
         let backups = operator.backups.known();
-        extra("backups", backups.err());
-        extra(
+        add_optional("backups", backups.err());
+        add_optional(
             "jobs",
             backups
                 .ok()
                 .and_then(|backups| backups.iter().find_map(|backup| backup.runs.known().err())),
         );
     }
-    gaps
+
+    missing
 }
 
-/// The exit code of a verdict, worst first: 3 (a finding at or above `fail_on`), 8 (a required permission is missing), 4 (a required
-/// fact is missing), 0. Findings `MDB9xx` only report what is missing, and never lead to 3. `None`: no finding leads to 3.
+/// The exit code of a verdict, worst first: 3 (a finding at or above `fail_on`), 8 (a required
+/// permission is missing), 4 (a required fact is missing), 0. Findings `MDB9xx` only report what is
+/// missing, and never lead to 3. `None`: no finding leads to 3.
 #[must_use]
-pub fn exit(findings: &[Finding], unobserved: &Unobserved, fail_on: Option<Severity>) -> Exit {
-    let fails = |finding: &&Finding| {
-        !finding.rule.is_unseen() && fail_on.is_some_and(|limit| finding.rule.severity >= limit)
+pub fn verdict_exit_code(
+    findings: &[Finding],
+    missing: &MissingFacts,
+    fail_on: Option<Severity>,
+) -> Exit {
+    let is_failing = |finding: &&Finding| {
+        !finding.rule.is_about_missing_fact()
+            && fail_on.is_some_and(|threshold| finding.rule.severity >= threshold)
     };
-    if findings.iter().any(|finding| fails(&finding)) {
+
+    if findings.iter().any(|finding| is_failing(&finding)) {
         Exit::Unhealthy
-    } else if unobserved
-        .needed
+    } else if missing
+        .required
         .iter()
         .any(|gap| matches!(gap.why, Why::Forbidden(_)))
     {
         Exit::Forbidden
-    } else if unobserved.needed.is_empty() {
+    } else if missing.required.is_empty() {
         Exit::Ok
     } else {
         Exit::Unobserved
     }
 }
 
-/// What is known of the server of one ordinal.
+/// Whether the server of one member can be queried, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Standing<'a> {
-    /// It responded to SQL: see [`Member::server`].
-    Up,
-    /// The container responds, its server accepts no statements (yet): the files show what it does instead.
-    Quiet,
+pub(super) enum ServerAvailability<'a> {
+    /// The server responded to SQL: see [`Member::server`].
+    Responding,
+    /// The container responds, but its server accepts no statements (yet). The files show what it
+    /// does instead.
+    NotAcceptingSql,
     /// The server accepts a connection but does not respond, or its process is stopped.
     Hung,
-    /// Kubernetes runs no server there; a Kubernetes finding has the reason.
+    /// Kubernetes runs no server for this member. A Kubernetes finding has the reason.
     Down,
     /// The container runs, but its server could not be queried.
-    Unseen(&'a Why),
+    Unknown(&'a Why),
 }
 
-/// The state of the server of one ordinal.
-pub(super) fn standing(seen: &Snapshot, ordinal: Ordinal) -> Standing<'_> {
-    let Some(member) = seen.members.get(&ordinal) else {
-        return Standing::Down;
+pub(super) fn server_availability(snapshot: &Snapshot, ordinal: Ordinal) -> ServerAvailability<'_> {
+    let Some(member) = snapshot.members.get(&ordinal) else {
+        return ServerAvailability::Down;
     };
     let why = match &member.server {
-        Fact::Known(_) => return Standing::Up,
+        Fact::Known(_) => return ServerAvailability::Responding,
         Fact::Unknown(why) => why,
     };
+
     let files = member.files.known();
     match why {
-        _ if !runs(seen, member) => Standing::Down,
+        _ if !is_container_running(snapshot, member) => ServerAvailability::Down,
         Why::NotRunning(_) => {
             if files.is_ok() {
-                Standing::Quiet
+                ServerAvailability::NotAcceptingSql
             } else {
-                Standing::Down
+                ServerAvailability::Down
             }
         }
         Why::NoSql {
-            obstacle: Obstacle::Unresponsive,
+            obstacle: SqlObstacle::Unresponsive,
             ..
-        } => Standing::Hung,
+        } => ServerAvailability::Hung,
         Why::NoSql {
-            obstacle: Obstacle::NoSocket | Obstacle::Starting,
+            obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
             ..
-        } if files.is_ok() => Standing::Quiet,
+        } if files.is_ok() => ServerAvailability::NotAcceptingSql,
         Why::TimedOut(_)
             if files.is_ok_and(|disk| {
                 matches!(disk.process, ServerProcess::Running { state: 'T', .. })
             }) =>
         {
-            Standing::Hung
+            ServerAvailability::Hung
         }
-        _ => Standing::Unseen(why),
+        _ => ServerAvailability::Unknown(why),
     }
 }
 
 /// The container that runs the server.
-pub(super) fn database<'a>(seen: &Snapshot, member: &'a Member) -> Option<&'a Container> {
-    let name = &seen.objects.stateful_set.layout.container;
+pub(super) fn database_container<'a>(
+    snapshot: &Snapshot,
+    member: &'a Member,
+) -> Option<&'a Container> {
+    let name = &snapshot.objects.stateful_set.layout.server_container;
     member
         .pod
         .as_ref()?
@@ -183,7 +203,7 @@ pub(super) fn database<'a>(seen: &Snapshot, member: &'a Member) -> Option<&'a Co
 }
 
 /// Whether the database container of this member runs, as the API server reports.
-pub(super) fn runs(seen: &Snapshot, member: &Member) -> bool {
-    database(seen, member)
+pub(super) fn is_container_running(snapshot: &Snapshot, member: &Member) -> bool {
+    database_container(snapshot, member)
         .is_some_and(|container| matches!(container.state, ContainerState::Running { .. }))
 }

@@ -27,7 +27,8 @@ impl Severity {
 /// The constant part of a finding or refusal: the text of `explain CODE` and of `docs/findings.md`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// `MDB1xx` Kubernetes, `2xx` Galera, `3xx` replication, `4xx` storage, `5xx` managers, `6xx` backup, `9xx` could not be read.
+    /// `MDB1xx` Kubernetes, `2xx` Galera, `3xx` replication, `4xx` storage, `5xx` managers, `6xx`
+    /// backup, `9xx` could not be read.
     pub code: &'static str,
     pub severity: Severity,
     pub title: &'static str,
@@ -36,35 +37,36 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Whether it reports that something could not be read (`MDB9xx`), not that something is wrong.
+    /// Whether the rule reports that something could not be read (`MDB9xx`), rather than that
+    /// something is wrong.
     #[must_use]
-    pub fn is_unseen(&self) -> bool {
+    pub fn is_about_missing_fact(&self) -> bool {
         self.code.starts_with("MDB9")
     }
 }
 
-/// One fact about this cluster now.
+/// A problem or a notable condition of one cluster, with its evidence and the commands to run next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub rule: &'static Rule,
     /// One sentence about this cluster, naming pods.
     pub summary: String,
-    /// The affected pods. Empty: the whole cluster.
+    /// The affected pods; empty if the finding is about the whole cluster.
     pub pods: Vec<String>,
     pub evidence: Vec<Evidence>,
     /// The commands to run next, without connection flags: the output adds the user's own.
-    pub next: Vec<NextCommand>,
+    pub next_commands: Vec<NextCommand>,
     /// Why a container does not start, from its log.
-    pub reason: Option<Reason>,
+    pub start_error: Option<LoggedStartError>,
 }
 
-/// Why a container does not start.
+/// Why a container does not start: an error in its log, and the rule that explains it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reason {
-    /// `None`: not one of the known causes.
+pub struct LoggedStartError {
+    /// The rule for the cause, or `None` if it is not one of the known causes.
     pub rule: Option<&'static Rule>,
-    /// The line of the log that shows it.
-    pub line: String,
+    /// The log line that shows the cause.
+    pub log_line: String,
 }
 
 impl Finding {
@@ -75,21 +77,21 @@ impl Finding {
             summary: summary.into(),
             pods: Vec::new(),
             evidence: Vec::new(),
-            next: Vec::new(),
-            reason: None,
+            next_commands: Vec::new(),
+            start_error: None,
         }
     }
 
-    /// The pods it is about.
+    /// Adds pods that the finding is about.
     #[must_use]
-    pub fn about(mut self, pods: impl IntoIterator<Item = impl Into<String>>) -> Self {
+    pub fn with_pods(mut self, pods: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.pods.extend(pods.into_iter().map(Into::into));
         self
     }
 
-    /// A piece of evidence.
+    /// Adds a piece of evidence: where it was read, and its value.
     #[must_use]
-    pub fn seen(mut self, source: impl Into<String>, value: impl ToString) -> Self {
+    pub fn with_evidence(mut self, source: impl Into<String>, value: impl ToString) -> Self {
         self.evidence.push(Evidence {
             source: source.into(),
             value: value.to_string(),
@@ -97,17 +99,17 @@ impl Finding {
         self
     }
 
-    /// The `kubectl` command to run next, its arguments separated by blanks.
+    /// Adds a `kubectl` command to run next. The arguments are separated by spaces.
     #[must_use]
-    pub fn kubectl(mut self, arguments: &str) -> Self {
-        self.next.push(NextCommand::kubectl(arguments));
+    pub fn suggest_kubectl(mut self, arguments: &str) -> Self {
+        self.next_commands.push(NextCommand::kubectl(arguments));
         self
     }
 
-    /// The `kubectl mariadb` command to run next, its arguments separated by blanks.
+    /// Adds a `kubectl mariadb` command to run next. The arguments are separated by spaces.
     #[must_use]
-    pub fn plugin(mut self, arguments: &str) -> Self {
-        self.next.push(NextCommand::plugin(arguments));
+    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
+        self.next_commands.push(NextCommand::plugin(arguments));
         self
     }
 }
@@ -119,7 +121,7 @@ pub struct Evidence {
     pub value: String,
 }
 
-/// A command for the user.
+/// A command that a finding or refusal suggests to the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NextCommand {
     /// Arguments of `kubectl mariadb`.
@@ -131,13 +133,13 @@ pub enum NextCommand {
 }
 
 impl NextCommand {
-    /// A `kubectl mariadb` command, its arguments separated by blanks.
+    /// A `kubectl mariadb` command. The arguments are separated by spaces.
     #[must_use]
     pub fn plugin(arguments: &str) -> Self {
         Self::Plugin(arguments.split(' ').map(str::to_owned).collect())
     }
 
-    /// A `kubectl` command, its arguments separated by blanks.
+    /// A `kubectl` command. The arguments are separated by spaces.
     #[must_use]
     pub fn kubectl(arguments: &str) -> Self {
         Self::Kubectl(arguments.split(' ').map(str::to_owned).collect())
@@ -158,9 +160,9 @@ impl NextCommand {
         matches!(self, Self::Plugin(args) if args.first().is_some_and(|verb| verb == "explain"))
     }
 
-    /// `sql --write` on one pod of a cluster.
+    /// The command that runs a statement with `sql --write` on one pod of a cluster.
     #[must_use]
-    pub fn write(cluster: &str, pod: &str, statement: &str) -> Self {
+    pub fn sql_write(cluster: &str, pod: &str, statement: &str) -> Self {
         Self::Plugin(
             [
                 "sql",
@@ -175,10 +177,4 @@ impl NextCommand {
             .to_vec(),
         )
     }
-}
-
-/// The worst severity, if there is any finding.
-#[must_use]
-pub fn worst(findings: &[Finding]) -> Option<Severity> {
-    findings.iter().map(|finding| finding.rule.severity).max()
 }

@@ -1,4 +1,4 @@
-//! What it means and what to do. Pure, like `model/`.
+//! Interprets snapshots: findings, verdicts and plans. Like `model/`, it performs no I/O.
 
 pub mod backup;
 pub mod can_stop;
@@ -14,13 +14,12 @@ pub mod restore;
 pub mod route;
 pub mod rules;
 pub mod schedules;
-pub mod settled;
 pub mod sql;
+pub mod stability;
 pub mod verdict;
 pub mod versions;
 pub mod volumes;
-pub mod wish;
+pub mod wait_condition;
 
-pub use exit::{Gap, Unobserved, exit, unobserved};
-pub use rules::{catalog, catalog_markdown, explain};
-pub use verdict::{State, Verdict, verdict};
+pub use exit::{MissingFact, MissingFacts, missing_facts, verdict_exit_code};
+pub use verdict::{ClusterState, Verdict, compute_verdict};

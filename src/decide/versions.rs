@@ -1,26 +1,28 @@
-//! What versions side by side mean: servers that differ, operators with known trouble.
+//! Notes about versions: servers of one cluster that differ, and operator versions with known
+//! issues.
 
 use crate::model::operator::OperatorVersion;
 use crate::model::operator_version::OperatorDeployment;
 use crate::model::version::Version;
 
-/// Something to know about a version.
+/// A note about the version of a cluster's servers or of an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Note {
+pub struct VersionRemark {
     /// `NAMESPACE/NAME` of a cluster or an operator.
-    pub about: String,
+    pub subject: String,
     pub message: String,
 }
 
 /// Pods of one cluster that run one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Servers {
+pub struct VersionGroup {
     pub version: Version,
     pub pods: Vec<String>,
 }
 
-/// Trouble of mariadb-operator, and the first version without it. From its release notes and issues.
-const OPERATOR_TROUBLE: &[(OperatorVersion, &str)] = &[
+/// Known issues of mariadb-operator, each with the first version that fixes it. From its release
+/// notes and issue tracker.
+const KNOWN_OPERATOR_ISSUES: &[(OperatorVersion, &str)] = &[
     (
         OperatorVersion::new(26, 6, 0),
         "one failed job of a physical backup can stop its schedule for good",
@@ -40,84 +42,44 @@ const OPERATOR_TROUBLE: &[(OperatorVersion, &str)] = &[
     ),
 ];
 
-/// What is worth to know of one cluster's servers.
+/// A note if the servers of one cluster run different versions.
 #[must_use]
-pub fn of_servers(about: &str, servers: &[Servers]) -> Vec<Note> {
+pub fn server_version_notes(subject: &str, servers: &[VersionGroup]) -> Vec<VersionRemark> {
     if servers.len() < 2 {
         return Vec::new();
     }
-    let each: Vec<String> = servers
+
+    let descriptions: Vec<String> = servers
         .iter()
-        .map(|same| format!("{} ({})", same.version, same.pods.join(", ")))
+        .map(|group| format!("{} ({})", group.version, group.pods.join(", ")))
         .collect();
     let message = format!(
         "its servers run different versions: {}; an upgrade is under way or was left",
-        each.join(", ")
+        descriptions.join(", ")
     );
-    vec![Note {
-        about: about.to_owned(),
+    vec![VersionRemark {
+        subject: subject.to_owned(),
         message,
     }]
 }
 
-/// What is worth to know of an operator of this version.
+/// A note for each known issue of this operator's version.
 #[must_use]
-pub fn of_operator(operator: &OperatorDeployment) -> Vec<Note> {
+pub fn operator_version_notes(operator: &OperatorDeployment) -> Vec<VersionRemark> {
     let Some(version) = operator.version() else {
         return Vec::new();
     };
-    let known = OPERATOR_TROUBLE
+
+    let open_issues = KNOWN_OPERATOR_ISSUES
         .iter()
-        .filter(|(first_without, _)| version < *first_without);
-    known
-        .map(|(first_without, trouble)| Note {
-            about: format!("{}/{}", operator.namespace, operator.name),
-            message: format!("mariadb-operator before {first_without}: {trouble}"),
+        .filter(|(fixed_in, _)| version < *fixed_in);
+    open_issues
+        .map(|(fixed_in, issue)| VersionRemark {
+            subject: format!("{}/{}", operator.namespace, operator.name),
+            message: format!("mariadb-operator before {fixed_in}: {issue}"),
         })
         .collect()
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn operator(tag: &str) -> OperatorDeployment {
-        OperatorDeployment {
-            namespace: "ops".into(),
-            name: "mariadb-operator".into(),
-            image: format!("op:{tag}"),
-        }
-    }
-
-    #[test]
-    fn trouble_ends_with_the_version_that_mends_it() {
-        for (tag, notes) in [
-            ("25.10.4", 4),
-            ("26.5.9", 4),
-            ("26.6.0", 3),
-            ("26.10.0", 1),
-            ("26.10.1", 0),
-            ("latest", 0),
-        ] {
-            assert_eq!(of_operator(&operator(tag)).len(), notes, "{tag}");
-        }
-    }
-
-    #[test]
-    fn servers_of_one_version_are_no_news() {
-        let servers = |version: &str, pod: &str| Servers {
-            version: version.parse().unwrap(),
-            pods: vec![pod.to_owned()],
-        };
-        assert_eq!(of_servers("shop/db", &[]), []);
-        assert_eq!(of_servers("shop/db", &[servers("11.8.6", "db-0")]), []);
-        let notes = of_servers(
-            "shop/db",
-            &[servers("11.4.10", "db-0"), servers("11.8.6", "db-1")],
-        );
-        assert_eq!(
-            notes[0].message,
-            "its servers run different versions: 11.4.10 (db-0), 11.8.6 (db-1); an upgrade is under way or was left"
-        );
-    }
-}
+mod tests;

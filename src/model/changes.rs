@@ -1,4 +1,4 @@
-//! Changes in binary logs.
+//! Transactions in binary logs.
 
 use std::str::FromStr;
 
@@ -6,17 +6,17 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-use super::gtid::{Errant, Gtid};
+use super::gtid::{ErrantRange, Gtid};
 
 /// The transactions that were copied from a binary log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Extracted {
+pub struct ExtractedTransactions {
     pub count: u64,
-    /// The first and the last one of each domain and server.
-    pub ranges: Vec<Errant>,
+    /// The range from the first to the last copied transaction, for each domain and server.
+    pub ranges: Vec<ErrantRange>,
 }
 
-impl Extracted {
+impl ExtractedTransactions {
     pub fn add(
         &mut self,
         Gtid {
@@ -32,7 +32,7 @@ impl Extracted {
             .find(|range| (range.domain, range.server) == (domain, server))
         {
             Some(range) => range.to = sequence,
-            None => self.ranges.push(Errant {
+            None => self.ranges.push(ErrantRange {
                 domain,
                 server,
                 from: sequence,
@@ -41,9 +41,9 @@ impl Extracted {
         }
     }
 
-    /// Whether the last transaction of `wanted` is among them.
+    /// Whether the extracted transactions include the last transaction of `wanted`.
     #[must_use]
-    pub fn ends_with(&self, wanted: &Errant) -> bool {
+    pub fn includes_end_of(&self, wanted: &ErrantRange) -> bool {
         self.ranges.iter().any(|range| {
             (range.domain, range.server) == (wanted.domain, wanted.server) && range.to >= wanted.to
         })
@@ -52,14 +52,15 @@ impl Extracted {
 
 /// A transaction, with the time at which its last statement began.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    pub at: Timestamp,
+pub struct LoggedTransaction {
+    pub time: Timestamp,
     pub gtid: Gtid,
 }
 
-/// A line of `mariadb-binlog`, with its time in UTC:
-/// `#261223  3:12:52 server id 3000  end_log_pos 383 CRC32 0x2be7898f GTID 0-3000-7 ddl thread_id=9`.
-impl FromStr for Change {
+/// Parses a GTID line of `mariadb-binlog`, whose time is in UTC:
+/// `#261223  3:12:52 server id 3000  end_log_pos 383 CRC32 0x2be7898f GTID 0-3000-7 ddl
+/// thread_id=9`.
+impl FromStr for LoggedTransaction {
     type Err = String;
 
     fn from_str(line: &str) -> Result<Self, String> {
@@ -67,39 +68,26 @@ impl FromStr for Change {
             .strip_prefix('#')
             .unwrap_or_default()
             .split_whitespace();
-        let read = || {
-            let (date, time) = (words.next()?, words.next()?);
+
+        let parse_words = || {
+            let date = words.next()?;
+            let time = words.next()?;
             let gtid = words
                 .skip_while(|word| *word != "GTID")
                 .nth(1)?
                 .parse()
                 .ok()?;
-            let at = DateTime::strptime("%y%m%d %H:%M:%S", format!("{date} {time:0>8}")).ok()?;
+            let date_time =
+                DateTime::strptime("%y%m%d %H:%M:%S", format!("{date} {time:0>8}")).ok()?;
             Some(Self {
-                at: at.to_zoned(TimeZone::UTC).ok()?.timestamp(),
+                time: date_time.to_zoned(TimeZone::UTC).ok()?.timestamp(),
                 gtid,
             })
         };
-        read().ok_or_else(|| format!("`{line}` is no transaction"))
+
+        parse_words().ok_or_else(|| format!("`{line}` is no transaction"))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_transaction_is_read() {
-        let line = "#261223  3:12:52 server id 3000  end_log_pos 383 CRC32 0x2be7898f \tGTID 0-3000-7 ddl thread_id=9";
-        let change: Change = line.parse().unwrap();
-        assert_eq!(
-            [change.at.to_string(), change.gtid.to_string()],
-            ["2026-12-23T03:12:52Z", "0-3000-7"]
-        );
-        assert!(
-            "kubectl-mariadb: compression gzip"
-                .parse::<Change>()
-                .is_err()
-        );
-    }
-}
+mod tests;

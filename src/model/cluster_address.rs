@@ -3,32 +3,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-const SCHEME: &str = "gcomm://";
+const GCOMM_SCHEME: &str = "gcomm://";
 
 /// The hosts that a pod template tells its Galera server to connect to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterAddress {
     /// DNS names and IP addresses, without ports.
     pub hosts: BTreeSet<String>,
-    /// `false`: no address was found, or a start script computes a part of it.
+    /// `false` if no address was found, or if a start script computes a part of it.
     pub is_complete: bool,
 }
 
 impl ClusterAddress {
     /// Collects the hosts of every `gcomm://` address in `texts` and in `environment`.
     #[must_use]
-    pub fn find(texts: &[String], environment: &BTreeMap<String, String>) -> Self {
+    pub fn from_config(texts: &[String], environment: &BTreeMap<String, String>) -> Self {
         // Start scripts of images add the scheme to such a variable themselves.
         let bare_lists = environment
             .iter()
-            .filter(|(name, value)| name.ends_with("CLUSTER_ADDRESS") && !value.contains(SCHEME))
-            .map(|(_, value)| format!("{SCHEME}{value}"));
+            .filter(|(name, value)| {
+                name.ends_with("CLUSTER_ADDRESS") && !value.contains(GCOMM_SCHEME)
+            })
+            .map(|(_, value)| format!("{GCOMM_SCHEME}{value}"));
         let all_texts = texts.iter().chain(environment.values()).cloned();
 
         let mut hosts = BTreeSet::new();
         let mut has_computed_entry = false;
         for text in all_texts.chain(bare_lists) {
-            let lines = text.lines().filter(|line| line.contains(SCHEME));
+            let lines = text.lines().filter(|line| line.contains(GCOMM_SCHEME));
             for line in lines.filter(|line| !line.trim_start().starts_with(['#', ';'])) {
                 // The value of a variable may refer to another variable.
                 let line = expand_variables(&expand_variables(line, environment), environment);
@@ -71,14 +73,15 @@ fn expand_variables(line: &str, environment: &BTreeMap<String, String>) -> Strin
 /// The `HOST[:PORT]` entries of every address in a line.
 fn address_entries(line: &str) -> impl Iterator<Item = &str> {
     let ends_list = |c: char| c.is_whitespace() || "\"';?\\".contains(c);
-    line.split(SCHEME)
+    line.split(GCOMM_SCHEME)
         .skip(1)
         .filter_map(move |rest| rest.split(ends_list).next())
         .flat_map(|list| list.split(','))
         .filter(|entry| !entry.is_empty())
 }
 
-/// `None`: the entry is an expression or a placeholder that a script replaces.
+/// The host of a `HOST[:PORT]` entry. Returns `None` if the entry is an expression or a placeholder
+/// that a script replaces.
 fn literal_host(entry: &str) -> Option<&str> {
     if let Some(bracketed) = entry.strip_prefix('[') {
         let (address, _port) = bracketed.split_once(']')?;
@@ -93,58 +96,4 @@ fn literal_host(entry: &str) -> Option<&str> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn find(text: &str, environment: &[(&str, &str)]) -> (String, bool) {
-        let environment = environment
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-            .collect();
-        let address = ClusterAddress::find(&[text.to_owned()], &environment);
-        (Vec::from_iter(address.hosts).join(" "), address.is_complete)
-    }
-
-    #[test]
-    fn hosts_are_found_in_option_files_and_arguments() {
-        for (text, hosts) in [
-            (
-                "wsrep_cluster_address=gcomm://a-0.db,b-0.db",
-                "a-0.db b-0.db",
-            ),
-            ("wsrep_cluster_address = \"gcomm://a:4567, b\"", "a b"),
-            ("--wsrep-cluster-address=gcomm://a.?pc.wait_prim=no", "a"),
-            ("x='gcomm://[fd00::1]:4567,10.0.0.7'; y", "10.0.0.7 fd00::1"),
-            ("# gcomm://example\nfirst=gcomm://\nothers=gcomm://a", "a"),
-        ] {
-            assert_eq!(find(text, &[]), (hosts.to_owned(), true), "{text}");
-        }
-    }
-
-    #[test]
-    fn variables_are_expanded() {
-        let environment = [("PEERS", "a.$(NS),b"), ("NS", "shop")];
-        for text in ["gcomm://$PEERS", "gcomm://${PEERS} x", "gcomm://$(PEERS)"] {
-            assert_eq!(find(text, &environment), ("a.shop b".to_owned(), true));
-        }
-
-        for value in ["gcomm://a,b", "a,b"] {
-            let environment = [("MARIADB_GALERA_CLUSTER_ADDRESS", value)];
-            assert_eq!(find("", &environment), ("a b".to_owned(), true));
-        }
-    }
-
-    #[test]
-    fn a_computed_address_is_incomplete() {
-        for (text, hosts) in [
-            ("", ""),
-            ("gcomm://", ""),
-            ("gcomm://$peers", ""),
-            ("gcomm://NODES", ""),
-            ("\"gcomm://db-\"$i", ""),
-            ("gcomm://a,$(find-peers é)", "a"),
-        ] {
-            assert_eq!(find(text, &[]), (hosts.to_owned(), false), "{text}");
-        }
-    }
-}
+mod tests;

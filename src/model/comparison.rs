@@ -1,28 +1,27 @@
 //! The result of a comparison of the rows of several servers.
 
-/// One table. `reference`: the server that the others are compared with.
+/// The result of comparing one table between a reference server and the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComparedTable {
     pub database: String,
     pub name: String,
-    /// On the reference.
-    pub rows: u64,
-    /// By pod.
-    pub members: Vec<(String, Sameness)>,
+    pub reference_row_count: u64,
+    /// The result for each compared pod, by pod name.
+    pub members: Vec<(String, TableMatch)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Sameness {
+pub enum TableMatch {
     Same,
-    Different(Vec<Difference>),
-    /// It could not be compared, and why.
+    Different(Vec<RowDifference>),
+    /// The table could not be compared; the text is the reason.
     Unknown(String),
 }
 
-/// A row that is not the same, while nothing changed it.
+/// A row that differs from the reference server, although nothing changed it during the comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Difference {
-    /// `id=17`; `None`: the table has no primary key that can be used.
+pub struct RowDifference {
+    /// The primary key of the row, such as `id=17`. `None` if the table has no usable primary key.
     pub key: Option<String>,
     pub kind: DifferenceKind,
 }
@@ -30,9 +29,9 @@ pub struct Difference {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DifferenceKind {
     Missing,
-    /// The reference does not have it.
+    /// The reference server does not have this row.
     Extra,
-    OtherValues,
+    DifferentValues,
 }
 
 impl DifferenceKind {
@@ -41,7 +40,7 @@ impl DifferenceKind {
         match self {
             Self::Missing => "missing",
             Self::Extra => "extra",
-            Self::OtherValues => "other values",
+            Self::DifferentValues => "other values",
         }
     }
 }

@@ -4,8 +4,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-/// mariadb-operator accepts only the five fields.
-const SHORTHANDS: [(&str, &str); 5] = [
+/// Shorthands and their expansions, because mariadb-operator accepts only the five-field form.
+const CRON_SHORTHANDS: [(&str, &str); 5] = [
     ("@hourly", "0 * * * *"),
     ("@daily", "0 0 * * *"),
     ("@midnight", "0 0 * * *"),
@@ -16,11 +16,12 @@ const SHORTHANDS: [(&str, &str); 5] = [
 struct CronField {
     name: &'static str,
     range: RangeInclusive<usize>,
-    /// Names of the values, from the first one on.
-    words: &'static str,
+    /// The names of the field's values (`jan feb …`), separated by spaces and starting with the
+    /// lowest value.
+    value_names: &'static str,
 }
 
-const FIELDS: [CronField; 5] = [
+const CRON_FIELDS: [CronField; 5] = [
     CronField::new("minute", 0..=59, ""),
     CronField::new("hour", 0..=23, ""),
     CronField::new("day of the month", 1..=31, ""),
@@ -33,12 +34,20 @@ const FIELDS: [CronField; 5] = [
 ];
 
 impl CronField {
-    const fn new(name: &'static str, range: RangeInclusive<usize>, words: &'static str) -> Self {
-        Self { name, range, words }
+    const fn new(
+        name: &'static str,
+        range: RangeInclusive<usize>,
+        value_names: &'static str,
+    ) -> Self {
+        Self {
+            name,
+            range,
+            value_names,
+        }
     }
 
-    fn value(&self, text: &str) -> Option<usize> {
-        let mut words = self.words.split_whitespace();
+    fn parse_value(&self, text: &str) -> Option<usize> {
+        let mut words = self.value_names.split_whitespace();
         let named = words.position(|word| word.eq_ignore_ascii_case(text));
         let value = named.map(|index| index + self.range.start());
         value
@@ -46,18 +55,18 @@ impl CronField {
             .filter(|value| self.range.contains(value))
     }
 
-    /// `part`: `*`, a value or a range, with an optional step.
+    /// Whether `part` is valid in this field: `*`, a value or a range, with an optional step.
     fn accepts(&self, part: &str) -> bool {
         let (span, step) = part.split_once('/').unwrap_or((part, "1"));
         let (first, last) = span.split_once('-').unwrap_or((span, span));
-        let bounds = self.value(first).zip(self.value(last));
+        let bounds = self.parse_value(first).zip(self.parse_value(last));
 
         step.parse::<u8>().is_ok_and(|step| step > 0)
             && (matches!(span, "*" | "?") || bounds.is_some_and(|(first, last)| first <= last))
     }
 }
 
-/// Five fields, separated by single spaces.
+/// A cron expression: five fields, separated by single spaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cron(String);
 
@@ -66,9 +75,9 @@ pub enum InvalidCron {
     #[error(
         "write five fields in quotes, such as '0 3 * * *' for 03:00 every day, or @hourly, @daily, @weekly or @monthly"
     )]
-    Fields,
+    WrongFieldCount,
     #[error("`{text}` is not valid as the {field} ({} to {})", range.start(), range.end())]
-    Value {
+    InvalidValue {
         text: String,
         field: &'static str,
         range: RangeInclusive<usize>,
@@ -79,16 +88,18 @@ impl FromStr for Cron {
     type Err = InvalidCron;
 
     fn from_str(text: &str) -> Result<Self, InvalidCron> {
-        let shorthand = SHORTHANDS.iter().find(|(name, _)| *name == text.trim());
+        let shorthand = CRON_SHORTHANDS
+            .iter()
+            .find(|(name, _)| *name == text.trim());
         let text = shorthand.map_or(text, |(_, fields)| fields);
         let fields: Vec<&str> = text.split_whitespace().collect();
-        if fields.len() != FIELDS.len() {
-            return Err(InvalidCron::Fields);
+        if fields.len() != CRON_FIELDS.len() {
+            return Err(InvalidCron::WrongFieldCount);
         }
 
-        for (text, field) in fields.iter().zip(FIELDS) {
+        for (text, field) in fields.iter().zip(CRON_FIELDS) {
             if !text.split(',').all(|part| field.accepts(part)) {
-                return Err(InvalidCron::Value {
+                return Err(InvalidCron::InvalidValue {
                     text: (*text).to_owned(),
                     field: field.name,
                     range: field.range,
@@ -106,31 +117,4 @@ impl fmt::Display for Cron {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cron_expression_has_five_valid_fields() {
-        let parse = |text: &str| text.parse::<Cron>().map(|cron| cron.to_string());
-        assert_eq!(parse("@daily").unwrap(), "0 0 * * *");
-        assert_eq!(
-            parse(" */5  1-3,22 ? Jan mon-fri").unwrap(),
-            "*/5 1-3,22 ? Jan mon-fri"
-        );
-
-        assert_eq!(
-            parse("0 24 * * *").unwrap_err().to_string(),
-            "`24` is not valid as the hour (0 to 23)"
-        );
-        for text in [
-            "",
-            "0 3 * *",
-            "*/0 * * * *",
-            "5-1 * * * *",
-            "0 0 * * 7",
-            "1, * * * *",
-        ] {
-            assert!(parse(text).is_err(), "{text}");
-        }
-    }
-}
+mod tests;

@@ -1,4 +1,5 @@
-//! What else may prevent the stop of a pod: PodDisruptionBudgets, and volumes that are tied to a node.
+//! What else may prevent the stop of a pod: PodDisruptionBudgets, and volumes that are tied to a
+//! node.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +8,16 @@ use serde::{Deserialize, Serialize};
 /// A `PodDisruptionBudget`, and the pods that it covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Budget {
+pub struct DisruptionBudget {
     pub name: String,
     pub namespace: String,
     /// `status.disruptionsAllowed`: how many evictions it allows now.
-    pub allowed: u32,
-    /// The controller has observed the newest spec, so that `allowed` is current.
-    pub current: bool,
-    /// Names of the pods its selector finds.
+    #[serde(rename = "allowed")]
+    pub disruptions_allowed: u32,
+    /// The controller has observed the newest spec, so `disruptions_allowed` is up to date.
+    #[serde(rename = "current")]
+    pub is_current: bool,
+    /// The names of the pods that the budget's selector matches.
     pub pods: BTreeSet<String>,
 }
 
@@ -23,8 +26,9 @@ pub struct Budget {
 #[serde(rename_all = "camelCase")]
 pub struct LocalVolume {
     pub name: String,
-    /// `local`, `hostPath`, or what else binds it.
+    /// What ties the volume to its nodes: `local`, `hostPath` or another volume source.
     pub kind: String,
-    /// Names of the nodes that can mount it, by its node affinity; empty if that does not name them.
+    /// The names of the nodes that can mount the volume, from its node affinity. Empty if the
+    /// affinity does not name them.
     pub nodes: Vec<String>,
 }

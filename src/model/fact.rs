@@ -18,7 +18,7 @@ pub enum Fact<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Why {
-    /// It was not read (`--no-exec`, or a command that does not require it).
+    /// The fact was not read, because of `--no-exec` or because the command does not require it.
     NotAsked,
     /// No running container or server could respond; the text is the reason.
     NotRunning(String),
@@ -28,23 +28,28 @@ pub enum Why {
     TimedOut(Duration),
     /// The API server cannot reach the kubelet of the pod's node; the text is its connection error.
     Unreachable(String),
-    /// The container responds, but its server cannot be queried; the message is one sentence for the user.
-    NoSql { obstacle: Obstacle, message: String },
-    /// Reading it failed; the text is one sentence.
+    /// The container responds, but its server cannot be queried; the message is one sentence for
+    /// the user.
+    NoSql {
+        obstacle: SqlObstacle,
+        message: String,
+    },
+    /// Reading the fact failed; the text is one sentence for the user.
     Failed(String),
 }
 
 /// Why the server in a container that responds cannot be queried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Obstacle {
+pub enum SqlObstacle {
     /// Error 1045: the server rejects the password that the container has.
     WrongPassword,
     /// The container's environment and files name no password to use.
     NoPassword,
     /// Neither `mariadb` nor `mysql` is in the image.
     NoClient,
-    /// Nothing listens on the socket: no server, one that is starting, a joiner, or one that waits for a member.
+    /// Nothing listens on the socket: no server runs, or it is starting, receiving an SST, or
+    /// waiting for another member.
     NoSocket,
     /// The server reports that it is not ready for statements yet.
     Starting,
@@ -52,27 +57,26 @@ pub enum Obstacle {
     TooManyConnections,
     /// Errors 1203 and 1226: the connection limit of this account is reached; others may connect.
     AccountLimit,
-    /// The server accepts the connection, but does not respond within the time limit: it hangs, or was stopped by a signal.
+    /// The server accepts the connection, but does not respond within the time limit: it hangs, or
+    /// was stopped by a signal.
     #[serde(rename = "silent")]
     Unresponsive,
     /// Error 2026: the client and the server do not agree on TLS.
     Tls,
 }
 
-/// There are no updates any more, so the state that was seen last may be outdated.
+/// A watch no longer receives updates, so the last observed state may be outdated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Lost {
+pub struct LostUpdates {
     pub since: Timestamp,
-    /// One sentence.
-    pub why: String,
+    /// Why the updates stopped, in one sentence.
+    #[serde(rename = "why")]
+    pub reason: String,
 }
 
 impl<T> Fact<T> {
-    /// The value, or why there is none.
-    ///
-    /// # Errors
-    /// The reason the fact is unknown.
+    /// The value, or the reason why it is unknown.
     pub const fn known(&self) -> Result<&T, &Why> {
         match self {
             Self::Known(value) => Ok(value),
@@ -98,25 +102,25 @@ impl<T> From<Result<T, Why>> for Fact<T> {
 }
 
 impl Why {
-    /// One word for machines.
+    /// The reason as one word, for machine-readable output.
     #[must_use]
-    pub const fn reason(&self) -> &'static str {
+    pub const fn reason_code(&self) -> &'static str {
         match self {
             Self::NotAsked => "NotAsked",
             Self::NotRunning(_) => "NotRunning",
             Self::Forbidden(_) => "Forbidden",
             Self::TimedOut(_) => "TimedOut",
             Self::Unreachable(_) => "Unreachable",
-            Self::NoSql { obstacle, .. } => obstacle.reason(),
+            Self::NoSql { obstacle, .. } => obstacle.reason_code(),
             Self::Failed(_) => "Failed",
         }
     }
 }
 
-impl Obstacle {
-    /// One word for machines.
+impl SqlObstacle {
+    /// The obstacle as one word, for machine-readable output.
     #[must_use]
-    pub const fn reason(self) -> &'static str {
+    pub const fn reason_code(self) -> &'static str {
         match self {
             Self::WrongPassword => "WrongPassword",
             Self::NoPassword => "NoPassword",
@@ -139,19 +143,19 @@ impl fmt::Display for Why {
                 f.write_str(what)
             }
             Self::Forbidden(permission) => write!(f, "you may not {permission}"),
-            Self::TimedOut(limit) => write!(f, "no response within {}", Seconds(*limit)),
-            Self::Unreachable(how) => write!(
+            Self::TimedOut(limit) => write!(f, "no response within {}", DisplaySeconds(*limit)),
+            Self::Unreachable(error) => write!(
                 f,
-                "the API server cannot reach the kubelet of its node: {how}"
+                "the API server cannot reach the kubelet of its node: {error}"
             ),
         }
     }
 }
 
-/// A duration for the user: `3s`, `0.5s`.
-struct Seconds(Duration);
+/// Formats a duration for the user: `3s`, `0.5s`.
+struct DisplaySeconds(Duration);
 
-impl fmt::Display for Seconds {
+impl fmt::Display for DisplaySeconds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}s", self.0.as_secs_f64())
     }

@@ -1,7 +1,8 @@
 //! Components: which servers form one group, by the members that each of them sees.
 //!
-//! Sizes, state UUID and view number are equal in both halves of a split brain; only the members differ. A view is stale for
-//! about six seconds after a network partition begins: a verdict that leads to a write requires two checks.
+//! Sizes, state UUID and view number are equal in both halves of a split brain; only the members
+//! differ. A view is stale for about six seconds after a network partition begins: a verdict that
+//! leads to a write requires two checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,47 +10,52 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::disk::ServerProcess;
-use super::fact::{Fact, Obstacle, Why};
+use super::fact::{Fact, SqlObstacle, Why};
 use super::names::Ordinal;
-use super::position::Position;
+use super::position::GaleraPosition;
 use super::quorum::Quorum;
-use super::server::{Galera, Server};
+use super::server::{GaleraState, Server};
 use super::snapshot::{Member, Snapshot};
 use super::wsrep::{ClusterStatus, LocalState, ViewMember, WsrepStatus};
 
-/// The groups that result from the reports of all servers.
+/// The components of a Galera cluster, derived from the views that its servers report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Groups {
-    /// Primary ones first, larger ones first.
+pub struct GaleraComponents {
+    /// Sorted with Primary components first, then by decreasing size.
     pub components: Vec<Component>,
-    /// Every other ordinal, and why it is in no component.
-    pub apart: BTreeMap<Ordinal, Apart>,
+    /// The ordinals that are in no component, each with the reason.
+    #[serde(rename = "apart")]
+    pub unattached: BTreeMap<Ordinal, UnattachedReason>,
 }
 
-/// Servers that see the same members.
+/// A Galera component: servers that see the same members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Component {
-    pub primary: bool,
+    #[serde(rename = "primary")]
+    pub is_primary: bool,
     pub state_uuid: Uuid,
-    /// The group's own ids (`wsrep_gcomm_uuid`) of all members of the view.
-    pub members: BTreeSet<Uuid>,
+    /// The `wsrep_gcomm_uuid` of every member of the view.
+    #[serde(rename = "members")]
+    pub member_uuids: BTreeSet<Uuid>,
     /// The pods that respond and see exactly these members.
     pub ordinals: BTreeSet<Ordinal>,
     /// Members of the view that are not among `ordinals`.
-    pub others: Vec<Other>,
+    #[serde(rename = "others")]
+    pub other_members: Vec<OtherViewMember>,
 }
 
 /// A member of a view that does not report the same view itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Other {
+pub struct OtherViewMember {
     pub uuid: Uuid,
     /// `wsrep_node_name`.
     pub name: String,
     pub address: String,
-    pub who: OtherMemberKind,
+    #[serde(rename = "who")]
+    pub kind: OtherMemberKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,116 +63,117 @@ pub struct Other {
 pub enum OtherMemberKind {
     /// garbd: a vote without data.
     Arbitrator,
-    /// A pod of the StatefulSet whose server does not respond: a joiner, a server that hangs, or one that died in the last seconds.
+    /// A pod of the StatefulSet whose server does not respond: a joiner, a server that hangs, or
+    /// one that died in the last seconds.
     #[serde(rename = "silent")]
     Unresponsive(Ordinal),
-    /// A pod of the StatefulSet whose server reports another view, or has another id now: this row is outdated.
-    Elsewhere(Ordinal),
+    /// A pod of the StatefulSet whose server reports another view, or has another id now: this row
+    /// is outdated.
+    #[serde(rename = "elsewhere")]
+    InOtherView(Ordinal),
     /// Not a pod of this StatefulSet.
-    Stranger,
+    #[serde(rename = "stranger")]
+    External,
 }
 
 /// Why an ordinal is in no component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Apart {
+pub enum UnattachedReason {
     NoPod,
     /// The server does not respond: see its `server` fact.
     #[serde(rename = "silent")]
     Unresponsive,
-    /// It responds, and has no Galera provider, or `wsrep_on` is OFF.
+    /// The server responds, but has no Galera provider or `wsrep_on` is OFF.
     NotGalera,
-    /// It responds, and has no group: it has left for good, or is about to connect.
+    /// The server responds, but is in no group: it has left permanently, or is about to connect.
     Disconnected,
 }
 
-impl Groups {
+impl GaleraComponents {
     #[must_use]
-    pub fn of(seen: &Snapshot) -> Self {
-        let mut views: BTreeMap<ReportedView, BTreeMap<Ordinal, &Galera>> = BTreeMap::new();
-        let mut apart = BTreeMap::new();
-        for (ordinal, member) in &seen.members {
+    pub fn from_snapshot(snapshot: &Snapshot) -> Self {
+        let mut views: BTreeMap<ReportedView, BTreeMap<Ordinal, &GaleraState>> = BTreeMap::new();
+        let mut unattached = BTreeMap::new();
+        for (ordinal, member) in &snapshot.members {
             let ordinal = *ordinal;
-            match place(member) {
+            match connected_galera_state(member) {
                 Ok(galera) => {
                     views
-                        .entry(ReportedView::of(galera))
+                        .entry(ReportedView::from_galera(galera))
                         .or_default()
                         .insert(ordinal, galera);
                 }
                 Err(reason) => {
-                    apart.insert(ordinal, reason);
+                    unattached.insert(ordinal, reason);
                 }
             }
         }
+
         let mut components: Vec<Component> = views
             .into_iter()
-            .flat_map(|(view, servers)| view.components(seen, &servers))
+            .flat_map(|(view, servers)| view.into_components(snapshot, &servers))
             .collect();
         components.sort_by_key(|component| {
             (
-                !component.primary,
-                std::cmp::Reverse(component.members.len()),
+                !component.is_primary,
+                std::cmp::Reverse(component.member_uuids.len()),
                 component.ordinals.first().copied(),
             )
         });
-        Self { components, apart }
+
+        Self {
+            components,
+            unattached,
+        }
     }
 
-    pub fn primaries(&self) -> impl Iterator<Item = &Component> {
-        self.components.iter().filter(|component| component.primary)
+    pub fn primary_components(&self) -> impl Iterator<Item = &Component> {
+        self.components
+            .iter()
+            .filter(|component| component.is_primary)
     }
 
-    /// The Primary components of a split brain: those that share no member with another Primary component. Empty, or at
-    /// least two.
+    /// The Primary components of a split brain: those that share no member with another Primary
+    /// component. Empty, or at least two.
     #[must_use]
-    pub fn split_brain(&self) -> Vec<&Component> {
-        let disjoint = |one: &&Component| {
-            self.primaries()
-                .any(|other| one.members.is_disjoint(&other.members))
+    pub fn split_brain_components(&self) -> Vec<&Component> {
+        let is_disjoint_from_another = |one: &&Component| {
+            self.primary_components()
+                .any(|other| one.member_uuids.is_disjoint(&other.member_uuids))
         };
-        self.primaries().filter(disjoint).collect()
-    }
-
-    /// Whether Primary views differ and yet share members: the membership changed between the checks, or is changing.
-    #[must_use]
-    pub fn unsettled(&self) -> bool {
-        self.primaries().enumerate().any(|(index, one)| {
-            self.primaries()
-                .skip(index + 1)
-                .any(|other| !one.members.is_disjoint(&other.members))
-        })
-    }
-
-    /// Ordinals in no Primary component.
-    #[must_use]
-    pub fn outside(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
-        let inside: BTreeSet<Ordinal> = self
-            .primaries()
-            .flat_map(|component| &component.ordinals)
-            .copied()
-            .collect();
-        seen.members
-            .keys()
-            .filter(|ordinal| !inside.contains(ordinal))
-            .copied()
+        self.primary_components()
+            .filter(is_disjoint_from_another)
             .collect()
     }
 
-    /// Members that are receiving a state transfer: as they report, or because they are in a Primary view and their running server does not
-    /// accept SQL yet. They already count for quorum.
+    /// Whether Primary views differ and yet share members: the membership changed between the
+    /// checks, or is changing.
     #[must_use]
-    pub fn joiners(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
-        let listed = self
-            .primaries()
-            .flat_map(|component| &component.others)
-            .filter_map(|other| match other.who {
+    pub fn is_membership_changing(&self) -> bool {
+        self.primary_components().enumerate().any(|(index, one)| {
+            self.primary_components()
+                .skip(index + 1)
+                .any(|other| !one.member_uuids.is_disjoint(&other.member_uuids))
+        })
+    }
+
+    /// The members that are receiving a state transfer: they report so, or they are in a Primary
+    /// view and their running server does not accept SQL yet. They already count for quorum.
+    #[must_use]
+    pub fn joiners(&self, snapshot: &Snapshot) -> BTreeSet<Ordinal> {
+        let unresponsive_in_view = self
+            .primary_components()
+            .flat_map(|component| &component.other_members)
+            .filter_map(|other| match other.kind {
                 OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
                 _ => None,
             });
-        let waiting = listed.filter(|ordinal| seen.members.get(ordinal).is_some_and(is_starting));
-        waiting
-            .chain(in_state(seen, |galera| {
+        let starting = unresponsive_in_view
+            .filter(|ordinal| snapshot.members.get(ordinal).is_some_and(is_starting));
+
+        starting
+            .chain(ordinals_in_state(snapshot, |galera| {
                 matches!(
                     galera.status.local_state,
                     LocalState::Joining | LocalState::Joined
@@ -179,17 +186,18 @@ impl Groups {
 impl Component {
     /// The votes of this view, if it is Primary and its servers report the weight.
     #[must_use]
-    pub fn quorum(&self, seen: &Snapshot) -> Option<Quorum> {
-        let servers: Vec<(Ordinal, &Galera)> = self
+    pub fn quorum(&self, snapshot: &Snapshot) -> Option<Quorum> {
+        let servers: Vec<(Ordinal, &GaleraState)> = self
             .ordinals
             .iter()
-            .filter_map(|ordinal| Some((*ordinal, galera_of(seen, *ordinal)?)))
+            .filter_map(|ordinal| Some((*ordinal, galera_state(snapshot, *ordinal)?)))
             .collect();
         let total = servers
             .iter()
             .find_map(|(_, galera)| galera.status.cluster_weight)
-            .filter(|_| self.primary)?;
-        let weight = |galera: &Galera| galera.options.get("pc.weight")?.parse().ok();
+            .filter(|_| self.is_primary)?;
+
+        let weight = |galera: &GaleraState| galera.options.get("pc.weight")?.parse().ok();
         Some(Quorum::new(
             total,
             servers
@@ -200,54 +208,62 @@ impl Component {
     }
 }
 
-/// Members that are donors, or paused by `FLUSH TABLES WITH READ LOCK`; the server reports both as Donor/Desynced. Members that were
-/// desynced with `wsrep_desync` are not among them.
+/// Members that are donors, or paused by `FLUSH TABLES WITH READ LOCK`; the server reports both as
+/// Donor/Desynced. Members that were desynced with `wsrep_desync` are not among them.
 #[must_use]
-pub fn donors(seen: &Snapshot) -> BTreeSet<Ordinal> {
-    in_state(seen, |galera| {
+pub fn donor_ordinals(snapshot: &Snapshot) -> BTreeSet<Ordinal> {
+    ordinals_in_state(snapshot, |galera| {
         galera.status.local_state == LocalState::DonorDesynced && !galera.desync
     })
     .collect()
 }
 
-/// Whether a server that starts from `joiner` can get an IST from `donor`: same state UUID, not ahead, and the next write set
-/// still in the donor's cache. `None`: the donor does not report that.
+/// Whether a server that starts from position `joiner` can get an IST from `donor`: it has the same
+/// state UUID, is not ahead, and the next write set is still in the donor's cache. `None` if the
+/// donor does not report its cache.
 #[must_use]
-pub fn ist_possible(joiner: &Position, donor: &WsrepStatus) -> Option<bool> {
-    let Some((history, seqno)) = joiner.known() else {
+pub fn is_ist_possible(joiner: &GaleraPosition, donor: &WsrepStatus) -> Option<bool> {
+    let Some((state_uuid, seqno)) = joiner.uuid_and_seqno() else {
         return Some(false);
     };
-    if history != donor.local_state_uuid {
+    if state_uuid != donor.local_state_uuid {
         return Some(false);
     }
-    let (from, to) = (donor.cached_downto?, donor.last_committed?);
-    Some(seqno <= to && seqno + 1 >= from)
+
+    let first_cached = donor.cached_downto?;
+    let last_committed = donor.last_committed?;
+    Some(seqno <= last_committed && seqno + 1 >= first_cached)
 }
 
 /// The view that a server reports; servers with equal views are in one group.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum ReportedView {
-    /// The members table of a Primary server: exact.
+    /// The exact view, from the members table of a server in a Primary component.
     Primary {
         state_uuid: Uuid,
         members: BTreeSet<Uuid>,
     },
-    /// The live list of client addresses. All there is when the table is older than the view, which it is in every
-    /// non-Primary server, or could not be read.
+    /// The live list of client addresses. Used if the members table could not be read or is older
+    /// than the view, as it is on every non-Primary server.
     Addresses {
-        primary: bool,
+        is_primary: bool,
         state_uuid: Uuid,
         addresses: Vec<String>,
     },
 }
 
 impl ReportedView {
-    fn of(galera: &Galera) -> Self {
+    fn from_galera(galera: &GaleraState) -> Self {
         let status = &galera.status;
-        let primary = status.cluster_status == ClusterStatus::Primary;
+        let is_primary = status.cluster_status == ClusterStatus::Primary;
         let state_uuid = status.cluster_state_uuid;
         let members: BTreeSet<Uuid> = galera.view.iter().map(|member| member.uuid).collect();
-        if primary && status.gcomm_uuid.is_some_and(|me| members.contains(&me)) {
+
+        if is_primary
+            && status
+                .gcomm_uuid
+                .is_some_and(|own_uuid| members.contains(&own_uuid))
+        {
             Self::Primary {
                 state_uuid,
                 members,
@@ -256,75 +272,84 @@ impl ReportedView {
             let mut addresses = status.incoming_addresses.clone();
             addresses.sort();
             Self::Addresses {
-                primary,
+                is_primary,
                 state_uuid,
                 addresses,
             }
         }
     }
 
-    fn components(self, seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>) -> Vec<Component> {
+    fn into_components(
+        self,
+        snapshot: &Snapshot,
+        servers: &BTreeMap<Ordinal, &GaleraState>,
+    ) -> Vec<Component> {
         match self {
             Self::Primary {
                 state_uuid,
-                members,
+                members: member_uuids,
             } => {
-                let others = others(seen, servers, |row| members.contains(&row.uuid));
+                let other_members =
+                    other_view_members(snapshot, servers, |row| member_uuids.contains(&row.uuid));
                 let ordinals = servers.keys().copied().collect();
                 vec![Component {
-                    primary: true,
+                    is_primary: true,
                     state_uuid,
-                    members,
+                    member_uuids,
                     ordinals,
-                    others,
+                    other_members,
                 }]
             }
             Self::Addresses {
-                primary,
+                is_primary,
                 state_uuid,
                 addresses,
             } => {
-                // Addresses need not be unique (`AUTO`): more servers than addresses are not one group.
-                let groups: Vec<BTreeMap<Ordinal, &Galera>> = if servers.len() > addresses.len() {
-                    servers
-                        .iter()
-                        .map(|(ordinal, galera)| BTreeMap::from([(*ordinal, *galera)]))
-                        .collect()
-                } else {
-                    vec![servers.clone()]
-                };
-                let component = |servers: BTreeMap<Ordinal, &Galera>| {
-                    let others = others(seen, &servers, |row| {
+                // Addresses need not be unique (`AUTO`): more servers than addresses are not one
+                // group.
+                let groups: Vec<BTreeMap<Ordinal, &GaleraState>> =
+                    if servers.len() > addresses.len() {
+                        servers
+                            .iter()
+                            .map(|(ordinal, galera)| BTreeMap::from([(*ordinal, *galera)]))
+                            .collect()
+                    } else {
+                        vec![servers.clone()]
+                    };
+
+                let component = |servers: BTreeMap<Ordinal, &GaleraState>| {
+                    let other_members = other_view_members(snapshot, &servers, |row| {
                         !row.address.is_empty() && addresses.contains(&row.address)
                     });
-                    let mut members: BTreeSet<Uuid> =
-                        others.iter().map(|other| other.uuid).collect();
-                    members.extend(
+                    let mut member_uuids: BTreeSet<Uuid> =
+                        other_members.iter().map(|other| other.uuid).collect();
+                    member_uuids.extend(
                         servers
                             .values()
                             .filter_map(|galera| galera.status.gcomm_uuid),
                     );
                     Component {
-                        primary,
+                        is_primary,
                         state_uuid,
-                        members,
+                        member_uuids,
                         ordinals: servers.into_keys().collect(),
-                        others,
+                        other_members,
                     }
                 };
+
                 groups.into_iter().map(component).collect()
             }
         }
     }
 }
 
-/// The rows of the first server's table that `belong` to the view and are none of its `servers`.
-fn others(
-    seen: &Snapshot,
-    servers: &BTreeMap<Ordinal, &Galera>,
-    belongs: impl Fn(&ViewMember) -> bool,
-) -> Vec<Other> {
-    let own: BTreeSet<Uuid> = servers
+/// The rows of the first server's members table that pass `is_in_view` and are none of `servers`.
+fn other_view_members(
+    snapshot: &Snapshot,
+    servers: &BTreeMap<Ordinal, &GaleraState>,
+    is_in_view: impl Fn(&ViewMember) -> bool,
+) -> Vec<OtherViewMember> {
+    let server_uuids: BTreeSet<Uuid> = servers
         .values()
         .filter_map(|galera| galera.status.gcomm_uuid)
         .collect();
@@ -333,40 +358,49 @@ fn others(
         .next()
         .into_iter()
         .flat_map(|galera| &galera.view);
-    let mut others: Vec<Other> = rows
-        .filter(|row| belongs(row) && !own.contains(&row.uuid))
-        .map(|row| Other {
+
+    let mut others: Vec<OtherViewMember> = rows
+        .filter(|row| is_in_view(row) && !server_uuids.contains(&row.uuid))
+        .map(|row| OtherViewMember {
             uuid: row.uuid,
             name: row.name.clone(),
             address: row.address.clone(),
-            who: who(seen, servers, row),
+            kind: classify_view_member(snapshot, servers, row),
         })
         .collect();
     others.sort_by(|one, other| (&one.name, one.uuid).cmp(&(&other.name, other.uuid)));
     others
 }
 
-fn who(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, row: &ViewMember) -> OtherMemberKind {
+fn classify_view_member(
+    snapshot: &Snapshot,
+    servers: &BTreeMap<Ordinal, &GaleraState>,
+    row: &ViewMember,
+) -> OtherMemberKind {
     let host = row
         .address
         .rsplit_once(':')
         .map_or("", |(host, _)| host)
         .trim_matches(['[', ']']);
-    let named = seen.ordinal_at(&row.name).or_else(|| seen.ordinal_at(host));
-    match named.map(|ordinal| (ordinal, &seen.members[&ordinal])) {
-        // A restarted server is in the new view under a new id, and for some seconds in the old one under the old id.
+    let matching_ordinal = snapshot
+        .ordinal_for_host(&row.name)
+        .or_else(|| snapshot.ordinal_for_host(host));
+
+    match matching_ordinal.map(|ordinal| (ordinal, &snapshot.members[&ordinal])) {
+        // A restarted server is in the new view under a new id, and for some seconds in the old one
+        // under the old id.
         Some((ordinal, member))
             if servers.contains_key(&ordinal) || member.server.known().is_ok() =>
         {
-            OtherMemberKind::Elsewhere(ordinal)
+            OtherMemberKind::InOtherView(ordinal)
         }
         Some((ordinal, _)) => OtherMemberKind::Unresponsive(ordinal),
         None if row.address.is_empty() => OtherMemberKind::Arbitrator,
-        None => OtherMemberKind::Stranger,
+        None => OtherMemberKind::External,
     }
 }
 
-fn place(member: &Member) -> Result<&Galera, Apart> {
+fn connected_galera_state(member: &Member) -> Result<&GaleraState, UnattachedReason> {
     match (&member.server, &member.pod) {
         (
             Fact::Known(Server {
@@ -376,32 +410,36 @@ fn place(member: &Member) -> Result<&Galera, Apart> {
             _,
         ) => match galera.status.cluster_status {
             ClusterStatus::Primary | ClusterStatus::NonPrimary => Ok(galera),
-            ClusterStatus::Disconnected | ClusterStatus::Other(_) => Err(Apart::Disconnected),
+            ClusterStatus::Disconnected | ClusterStatus::Other(_) => {
+                Err(UnattachedReason::Disconnected)
+            }
         },
-        (Fact::Known(_), _) => Err(Apart::NotGalera),
-        (Fact::Unknown(_), None) => Err(Apart::NoPod),
-        (Fact::Unknown(_), Some(_)) => Err(Apart::Unresponsive),
+        (Fact::Known(_), _) => Err(UnattachedReason::NotGalera),
+        (Fact::Unknown(_), None) => Err(UnattachedReason::NoPod),
+        (Fact::Unknown(_), Some(_)) => Err(UnattachedReason::Unresponsive),
     }
 }
 
-/// A server process that does not take connections yet.
+/// Whether the member has a server process that does not accept connections yet.
 fn is_starting(member: &Member) -> bool {
-    let closed = matches!(
+    let refuses_sql = matches!(
         &member.server,
         Fact::Unknown(Why::NoSql {
-            obstacle: Obstacle::NoSocket | Obstacle::Starting,
+            obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
             ..
         })
     );
-    closed
+
+    refuses_sql
         && member
             .files
             .known()
-            .is_ok_and(|disk| disk.process != ServerProcess::None)
+            .is_ok_and(|disk| disk.process != ServerProcess::NotRunning)
 }
 
-fn galera_of(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
-    seen.members
+fn galera_state(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&GaleraState> {
+    snapshot
+        .members
         .get(&ordinal)?
         .server
         .known()
@@ -410,13 +448,16 @@ fn galera_of(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
         .as_ref()
 }
 
-fn in_state(seen: &Snapshot, is: impl Fn(&Galera) -> bool) -> impl Iterator<Item = Ordinal> {
-    seen.members
+fn ordinals_in_state(
+    snapshot: &Snapshot,
+    predicate: impl Fn(&GaleraState) -> bool,
+) -> impl Iterator<Item = Ordinal> {
+    snapshot
+        .members
         .keys()
         .copied()
-        .filter(move |ordinal| galera_of(seen, *ordinal).is_some_and(&is))
+        .filter(move |ordinal| galera_state(snapshot, *ordinal).is_some_and(&predicate))
 }
 
 #[cfg(test)]
-#[path = "galera_tests.rs"]
 mod tests;

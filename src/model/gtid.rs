@@ -29,21 +29,23 @@ pub struct GtidState(pub Vec<Gtid>);
 #[serde(rename_all = "camelCase")]
 pub enum GtidOrder {
     Equal,
-    /// The other has everything that this one has, and more.
+    /// The other position has everything that this one has, and more.
     Behind,
-    /// This one has everything that the other has, and more.
+    /// This position has everything that the other has, and more.
     Ahead,
-    /// One domain ends in the same sequence from different servers: different transactions.
+    /// A domain ends at the same sequence number but with different server ids, so the transactions
+    /// differ.
     Diverged,
-    /// One has a domain that the other lacks, or each is ahead in some domain: no order can be derived.
+    /// The positions cannot be ordered: one has a domain that the other lacks, or each is ahead in
+    /// some domain.
     Incomparable,
 }
 
-/// Transactions of one server in one domain that a source lacks: at most those from `from` to `to`, both included
-/// (the numbers of a domain are shared by all its servers, so not each of them need exist).
+/// The transactions of one server in one domain that a source lacks: at most the sequence numbers
+/// `from..=to`. All servers of a domain share its numbers, so some of these may not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Errant {
+pub struct ErrantRange {
     pub domain: u32,
     pub server: u32,
     pub from: u64,
@@ -56,10 +58,12 @@ impl GtidList {
         self.0.is_empty()
     }
 
-    /// Compares domain by domain. Equal positions prove nothing about earlier transactions.
+    /// Compares two positions domain by domain. Equal positions prove nothing about earlier
+    /// transactions.
     #[must_use]
     pub fn compare(&self, other: &Self) -> GtidOrder {
-        let (mut behind, mut ahead) = (false, false);
+        let mut behind = false;
+        let mut ahead = false;
         for (domain, mine) in &self.0 {
             let Some(theirs) = other.0.get(domain) else {
                 continue;
@@ -70,9 +74,11 @@ impl GtidList {
             behind |= mine.sequence < theirs.sequence;
             ahead |= mine.sequence > theirs.sequence;
         }
+
         if !self.0.keys().eq(other.0.keys()) {
             return GtidOrder::Incomparable;
         }
+
         match (behind, ahead) {
             (false, false) => GtidOrder::Equal,
             (true, false) => GtidOrder::Behind,
@@ -81,8 +87,9 @@ impl GtidList {
         }
     }
 
-    /// Whether this position has reached `other` in every domain of `other`: what `MASTER_GTID_WAIT` waits for. An empty
-    /// `other` is covered by everything and so proves nothing.
+    /// Whether this position has reached `other` in every domain of `other`: what
+    /// `MASTER_GTID_WAIT` waits for. An empty `other` is covered by everything and so proves
+    /// nothing.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         other.0.values().all(|theirs| {
@@ -92,22 +99,22 @@ impl GtidList {
         })
     }
 
-    /// Whether `other` ends in the same transaction in every domain of this one.
+    /// Whether `other` ends with the same transaction in every domain of this position.
     #[must_use]
-    pub fn is_where(&self, other: &Self) -> bool {
+    pub fn matches_in_own_domains(&self, other: &Self) -> bool {
         self.0
             .iter()
             .all(|(domain, last)| other.0.get(domain) == Some(last))
     }
 
-    /// In each domain the further one of two positions of one server.
+    /// Merges two positions of one server, keeping the later GTID of each domain.
     #[must_use]
-    pub fn furthest(&self, other: &Self) -> Self {
+    pub fn max_per_domain(&self, other: &Self) -> Self {
         let mut furthest = self.clone();
         for gtid in other.0.values() {
-            let known = furthest.0.entry(gtid.domain).or_insert(*gtid);
-            if gtid.sequence > known.sequence {
-                *known = *gtid;
+            let latest = furthest.0.entry(gtid.domain).or_insert(*gtid);
+            if gtid.sequence > latest.sequence {
+                *latest = *gtid;
             }
         }
         furthest
@@ -120,28 +127,30 @@ impl GtidState {
         self.0.is_empty()
     }
 
-    /// The last sequence of `server` in `domain`; 0 when it wrote nothing that is known here.
+    /// The last sequence number of `server` in `domain`, or 0 if this state has none.
     #[must_use]
-    pub fn sequence(&self, domain: u32, server: u32) -> u64 {
+    pub fn last_sequence(&self, domain: u32, server: u32) -> u64 {
         self.0
             .iter()
             .find(|gtid| (gtid.domain, gtid.server) == (domain, server))
             .map_or(0, |gtid| gtid.sequence)
     }
 
-    /// The errant transactions of this server against a source: for some (domain, server) this has a higher sequence. Holds
-    /// with and without `gtid_strict_mode`. The source must log what it replicates and have its whole state (no
-    /// `RESET MASTER` since); of one that has not, see [`Self::errant_after`].
+    /// The errant transactions of this server relative to `source`: for some (domain, server), this
+    /// state has a higher sequence number. Valid with and without `gtid_strict_mode`. The source
+    /// must log what it replicates and have its whole state (no `RESET MASTER` since); otherwise
+    /// use [`Self::errant_after`].
     #[must_use]
-    pub fn errant_against(&self, source: &Self) -> Vec<Errant> {
-        self.errant_where(|gtid| source.sequence(gtid.domain, gtid.server))
+    pub fn errant_against(&self, source: &Self) -> Vec<ErrantRange> {
+        self.errant_beyond(|gtid| source.last_sequence(gtid.domain, gtid.server))
     }
 
-    /// The errant transactions of this server against a source whose binary log is empty or does not go back far enough:
-    /// whatever lies beyond `position`, the source's position. Misses errant transactions that lie before it.
+    /// The errant transactions of this server relative to a source whose binary log is empty or
+    /// does not go back far enough: everything beyond the source's `position`. Errant transactions
+    /// before that position are missed.
     #[must_use]
-    pub fn errant_after(&self, position: &GtidList) -> Vec<Errant> {
-        self.errant_where(|gtid| match position.0.get(&gtid.domain) {
+    pub fn errant_after(&self, position: &GtidList) -> Vec<ErrantRange> {
+        self.errant_beyond(|gtid| match position.0.get(&gtid.domain) {
             Some(reached) if reached.sequence == gtid.sequence && reached.server != gtid.server => {
                 gtid.sequence.saturating_sub(1)
             }
@@ -150,18 +159,20 @@ impl GtidState {
         })
     }
 
-    fn errant_where(&self, known: impl Fn(&Gtid) -> u64) -> Vec<Errant> {
-        let beyond = |gtid: &Gtid| {
-            let known = known(gtid);
-            let (domain, server, to) = (gtid.domain, gtid.server, gtid.sequence);
-            (to > known).then_some(Errant {
+    fn errant_beyond(&self, source_sequence: impl Fn(&Gtid) -> u64) -> Vec<ErrantRange> {
+        let errant_range = |gtid: &Gtid| {
+            let last_known = source_sequence(gtid);
+            let domain = gtid.domain;
+            let server = gtid.server;
+            let to = gtid.sequence;
+            (to > last_known).then_some(ErrantRange {
                 domain,
                 server,
-                from: known + 1,
+                from: last_known + 1,
                 to,
             })
         };
-        self.0.iter().filter_map(beyond).collect()
+        self.0.iter().filter_map(errant_range).collect()
     }
 }
 
@@ -171,9 +182,10 @@ impl fmt::Display for Gtid {
     }
 }
 
-/// `0-12-3512` or `0-12-3512..3513`; `≤0-12-3513` when the source knows nothing of that server: how many there are below
-/// is unknown, since all servers of a domain share its numbers.
-impl fmt::Display for Errant {
+/// Formats the range as `0-12-3512` or `0-12-3512..3513`, or as `≤0-12-3513` if the source knows
+/// nothing of that server. The number of earlier transactions is then unknown, because all servers
+/// of a domain share its numbers.
+impl fmt::Display for ErrantRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             domain,
@@ -191,17 +203,17 @@ impl fmt::Display for Errant {
 
 impl fmt::Display for GtidList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_list(f, self.0.values())
+        write_gtids(f, self.0.values())
     }
 }
 
 impl fmt::Display for GtidState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_list(f, &self.0)
+        write_gtids(f, &self.0)
     }
 }
 
-fn write_list<'a>(
+fn write_gtids<'a>(
     f: &mut fmt::Formatter<'_>,
     gtids: impl IntoIterator<Item = &'a Gtid>,
 ) -> fmt::Result {
@@ -227,10 +239,13 @@ fn parse_gtid(text: &str) -> Option<Gtid> {
     let mut parts = text
         .split('-')
         .map(|part| if part.starts_with('+') { "" } else { part });
-    let (domain, server, sequence) = (parts.next()?, parts.next()?, parts.next()?);
+    let domain = parts.next()?;
+    let server = parts.next()?;
+    let sequence = parts.next()?;
     if parts.next().is_some() {
         return None;
     }
+
     Some(Gtid {
         domain: domain.parse().ok()?,
         server: server.parse().ok()?,
@@ -243,7 +258,7 @@ impl FromStr for GtidList {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut list = BTreeMap::new();
-        for gtid in parse_list(text)? {
+        for gtid in parse_gtids(text)? {
             if let Some(other) = list.insert(gtid.domain, gtid) {
                 return Err(format!(
                     "the position `{text}` names domain {} twice",
@@ -259,11 +274,11 @@ impl FromStr for GtidState {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let state = parse_list(text)?;
-        let mut seen = BTreeSet::new();
+        let state = parse_gtids(text)?;
+        let mut unique_keys = BTreeSet::new();
         match state
             .iter()
-            .find(|gtid| !seen.insert((gtid.domain, gtid.server)))
+            .find(|gtid| !unique_keys.insert((gtid.domain, gtid.server)))
         {
             Some(gtid) => Err(format!(
                 "the state `{text}` names server {} of domain {} twice",
@@ -274,7 +289,7 @@ impl FromStr for GtidState {
     }
 }
 
-fn parse_list(text: &str) -> Result<Vec<Gtid>, String> {
+fn parse_gtids(text: &str) -> Result<Vec<Gtid>, String> {
     if text.trim().is_empty() {
         Ok(Vec::new())
     } else {
@@ -282,7 +297,7 @@ fn parse_list(text: &str) -> Result<Vec<Gtid>, String> {
     }
 }
 
-/// Kept as the text the server prints.
+/// Implements the conversions by which serde stores a type as the text that the server prints.
 macro_rules! as_text {
     ($($kind:ty),*) => {$(
         impl TryFrom<String> for $kind {
@@ -304,5 +319,4 @@ macro_rules! as_text {
 as_text!(Gtid, GtidList, GtidState);
 
 #[cfg(test)]
-#[path = "gtid_tests.rs"]
 mod tests;

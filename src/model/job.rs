@@ -3,18 +3,20 @@
 use serde_json::Value;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JobEnd {
+pub enum JobOutcome {
     Succeeded,
-    /// With the reason of Kubernetes.
+    /// The Job failed, with the reason that Kubernetes gives.
     Failed(String),
 }
 
-impl JobEnd {
-    /// `None`: it has not ended.
+impl JobOutcome {
+    /// The outcome of a Job, or `None` if it has not finished.
     #[must_use]
-    pub fn of(job: &Value) -> Option<Self> {
+    pub fn from_job(job: &Value) -> Option<Self> {
         let conditions = job["status"]["conditions"].as_array()?;
-        let mut true_conditions = conditions.iter().filter(|it| it["status"] == "True");
+        let mut true_conditions = conditions
+            .iter()
+            .filter(|condition| condition["status"] == "True");
         true_conditions.find_map(|condition| match condition["type"].as_str()? {
             "Complete" => Some(Self::Succeeded),
             "Failed" => {
@@ -32,6 +34,6 @@ pub fn is_owned_by(object: &Value, owner: &Value) -> bool {
     owners.is_some_and(|owners| {
         owners
             .iter()
-            .any(|it| it["uid"] == owner["metadata"]["uid"])
+            .any(|reference| reference["uid"] == owner["metadata"]["uid"])
     })
 }

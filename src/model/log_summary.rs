@@ -4,59 +4,59 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::changes::Change;
+use super::changes::LoggedTransaction;
 use super::gtid::GtidList;
 use super::log_event::{DamagedEvent, EventKind, LogEvent};
 
-/// The complete transactions of one file. The copy of an active log may end inside of another one.
+/// A summary of the complete transactions in one binary log file. The copy of an active log may end
+/// inside a further transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSummary {
-    pub created: Timestamp,
-    /// The position before its first transaction. A new log has none, even if its server has data.
+    pub created_at: Timestamp,
+    /// The position before the file's first transaction. It is empty in a new log, even if the
+    /// server has data.
     pub start: GtidList,
     /// The first sequence number of each domain.
-    pub first: BTreeMap<u32, u64>,
+    pub first_sequences: BTreeMap<u32, u64>,
     pub end: GtidList,
-    pub transactions: u64,
+    pub transaction_count: u64,
     /// The latest time of a transaction.
-    pub newest: Option<Timestamp>,
-    /// When the server stopped writing to it. `None`: it was active, or the server crashed.
-    pub closed: Option<Timestamp>,
+    pub last_transaction_at: Option<Timestamp>,
+    /// When the server stopped writing to the file. `None` if the file was still active, or the
+    /// server crashed.
+    pub closed_at: Option<Timestamp>,
     /// The transaction whose end was not read yet, and whether it is a single statement.
-    open: Option<(Change, bool)>,
+    open_transaction: Option<(LoggedTransaction, bool)>,
 }
 
 impl LogSummary {
     #[must_use]
-    pub fn new(created: Timestamp) -> Self {
+    pub fn new(created_at: Timestamp) -> Self {
         Self {
-            created,
+            created_at,
             start: GtidList::default(),
-            first: BTreeMap::new(),
+            first_sequences: BTreeMap::new(),
             end: GtidList::default(),
-            transactions: 0,
-            newest: None,
-            closed: None,
-            open: None,
+            transaction_count: 0,
+            last_transaction_at: None,
+            closed_at: None,
+            open_transaction: None,
         }
     }
 
-    /// Takes the next event of the file into account.
-    ///
-    /// # Errors
-    /// [`DamagedEvent`].
-    pub fn add(&mut self, event: &LogEvent) -> Result<(), DamagedEvent> {
+    /// Updates the summary with the next event of the file.
+    pub fn add_event(&mut self, event: &LogEvent) -> Result<(), DamagedEvent> {
         match event.kind() {
-            EventKind::GtidList if self.transactions == 0 => {
-                self.start = event.position()?;
+            EventKind::GtidList if self.transaction_count == 0 => {
+                self.start = event.start_position()?;
                 self.end = self.start.clone();
             }
             EventKind::Gtid => {
                 self.complete_transaction();
-                self.open = Some((event.transaction()?, event.is_standalone()));
+                self.open_transaction = Some((event.transaction()?, event.is_standalone()));
             }
             EventKind::Statement => {
-                let is_standalone = matches!(self.open, Some((_, true)));
+                let is_standalone = matches!(self.open_transaction, Some((_, true)));
                 if is_standalone || matches!(&*event.statement()?.text, b"COMMIT" | b"ROLLBACK") {
                     self.complete_transaction();
                 }
@@ -64,7 +64,7 @@ impl LogSummary {
             EventKind::Commit => self.complete_transaction(),
             EventKind::EndOfFile => {
                 self.complete_transaction();
-                self.closed = Some(event.time()?);
+                self.closed_at = Some(event.time()?);
             }
             _ => {}
         }
@@ -72,19 +72,21 @@ impl LogSummary {
     }
 
     fn complete_transaction(&mut self) {
-        if let Some((Change { at, gtid }, _)) = self.open.take() {
-            self.transactions += 1;
-            self.first.entry(gtid.domain).or_insert(gtid.sequence);
+        if let Some((LoggedTransaction { time, gtid }, _)) = self.open_transaction.take() {
+            self.transaction_count += 1;
+            self.first_sequences
+                .entry(gtid.domain)
+                .or_insert(gtid.sequence);
             self.end.0.insert(gtid.domain, gtid);
-            self.newest = self.newest.max(Some(at));
+            self.last_transaction_at = self.last_transaction_at.max(Some(time));
         }
     }
 
-    /// Its server existed at this time.
+    /// The latest time at which the file's server is known to have existed.
     #[must_use]
     pub fn last_activity(&self) -> Timestamp {
-        self.newest
-            .map_or(self.created, |newest| newest.max(self.created))
+        self.last_transaction_at
+            .map_or(self.created_at, |newest| newest.max(self.created_at))
     }
 }
 
@@ -92,10 +94,11 @@ impl LogSummary {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerLogs {
     pub server_id: u32,
-    /// The server's time before it listed them: they contain everything that was committed by then.
-    pub listed: Timestamp,
+    /// The server's time just before it listed the logs. They contain everything that was committed
+    /// by then.
+    pub listed_at: Timestamp,
     pub is_encrypted: bool,
-    /// The oldest first.
+    /// The log files, oldest first.
     pub files: Vec<ServerLog>,
 }
 
@@ -103,14 +106,15 @@ pub struct ServerLogs {
 pub struct ServerLog {
     pub name: String,
     pub size: u64,
-    pub created: Timestamp,
+    pub created_at: Timestamp,
     pub start: GtidList,
 }
 
 /// The folder with the stored logs of a backup has the name of the backup and this extension.
-pub const FOLDER_EXTENSION: &str = ".binlogs";
-/// The file in that folder with the server's time at which the last complete copy began.
-pub const UNTIL_FILE: &str = "until";
+pub const BINLOG_FOLDER_EXTENSION: &str = ".binlogs";
+/// The file in a backup's binary log folder that holds the server's time at which the last complete
+/// copy began.
+pub const COPIED_UNTIL_FILE: &str = "until";
 
 /// The name of a stored log: `<server_id>.<name of the log>.gz`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,29 +122,30 @@ pub struct StoredLogName {
     pub server_id: u32,
     /// The number at the end of the log's name.
     pub number: u64,
-    pub log: String,
+    pub log_name: String,
 }
 
 impl StoredLogName {
     #[must_use]
-    pub fn new(server_id: u32, log: &str) -> Option<Self> {
-        let number = log.rsplit_once('.')?.1.parse().ok()?;
+    pub fn new(server_id: u32, log_name: &str) -> Option<Self> {
+        let number = log_name.rsplit_once('.')?.1.parse().ok()?;
         Some(Self {
             server_id,
             number,
-            log: log.to_owned(),
+            log_name: log_name.to_owned(),
         })
     }
 
-    /// `None`: it is another file, such as an incomplete copy.
+    /// Parses the file name of a stored log. Returns `None` for any other file, such as an
+    /// incomplete copy.
     #[must_use]
-    pub fn parse(file: &str) -> Option<Self> {
-        let (server_id, log) = file.strip_suffix(".gz")?.split_once('.')?;
+    pub fn parse(file_name: &str) -> Option<Self> {
+        let (server_id, log) = file_name.strip_suffix(".gz")?.split_once('.')?;
         Self::new(server_id.parse().ok()?, log)
     }
 
     #[must_use]
-    pub fn file(&self) -> String {
-        format!("{}.{}.gz", self.server_id, self.log)
+    pub fn file_name(&self) -> String {
+        format!("{}.{}.gz", self.server_id, self.log_name)
     }
 }

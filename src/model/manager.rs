@@ -4,11 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use super::fact::{Fact, Why};
 use super::kubernetes::StatefulSet;
-use super::operator::{ApiGroup, OperatorBackup, OperatorVersion, OperatorView};
+use super::operator::{OperatorApiGroup, OperatorBackup, OperatorVersion, OperatorView};
 use super::operator_version::{self, OperatorDeployment};
 
-/// What creates and changes the StatefulSet. Those of the Bitnami chart and those written by hand are both [`Manager::StatefulSet`];
-/// their [`Layout`](super::kubernetes::Layout) differs.
+/// What creates and changes the StatefulSet. StatefulSets of the Bitnami chart and hand-written
+/// ones are both [`Manager::StatefulSet`]; only their [`PodLayout`](super::kubernetes::PodLayout)
+/// differs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Manager {
@@ -16,21 +17,26 @@ pub enum Manager {
     StatefulSet,
 }
 
-/// A set that mariadb-operator manages.
+/// What is known about the mariadb-operator objects of a StatefulSet that the operator manages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Operator {
-    /// The group of the `MariaDB` object.
-    pub group: ApiGroup,
+    /// The API group of the `MariaDB` object.
+    pub group: OperatorApiGroup,
     /// The name of the `MariaDB` object, which is also that of the StatefulSet.
     pub name: String,
-    /// The object owns the StatefulSet (`ownerReferences`). `false`: they only have the same name.
-    pub owns: bool,
-    /// Spec and status of the object. Optional: commands also work without the permission to read it.
+    /// The `MariaDB` object owns the StatefulSet (`ownerReferences`). If `false`, they only have
+    /// the same name.
+    #[serde(rename = "owns")]
+    pub owns_stateful_set: bool,
+    /// The spec and status of the `MariaDB` object. Commands also work without the permission to
+    /// read it.
     pub view: Fact<OperatorView>,
-    /// Its `Backup` and `PhysicalBackup` objects, with the jobs that were seen of each.
+    /// The cluster's `Backup` and `PhysicalBackup` objects, each with the Jobs that were observed
+    /// for it.
     pub backups: Fact<Vec<OperatorBackup>>,
-    /// The Deployments of which one is this operator. Optional, and not read while watching.
+    /// The mariadb-operator Deployments, one of which manages this cluster. Optional, and not read
+    /// while watching.
     pub deployments: Fact<Vec<OperatorDeployment>>,
 }
 
@@ -38,21 +44,23 @@ impl Operator {
     /// The version of the operator that is running now.
     #[must_use]
     pub fn version(&self) -> Fact<OperatorVersion> {
-        operator_version::of_all(&self.deployments)
+        operator_version::common_version(&self.deployments)
     }
 }
 
 impl Manager {
-    /// The manager of `set`, by the owner it names and by the object of its name that was found (`Known(None)`: there is
-    /// none). `found` was looked for in the group that [`Self::group_to_ask`] names.
+    /// Determines the manager of `set` from its owner reference and from `found`, the `MariaDB`
+    /// object of the same name (`Known(None)` if there is none). `found` was looked up in the group
+    /// that [`Self::lookup_api_group`] returns.
     #[must_use]
-    pub fn of(set: &StatefulSet, found: Fact<Option<OperatorView>>) -> Self {
+    pub fn detect(set: &StatefulSet, found: Fact<Option<OperatorView>>) -> Self {
         let owner = set.owner.as_ref().and_then(|owner| {
             owner
-                .operator()
+                .operator_api_group()
                 .map(|group| (group, &owner.name, &owner.uid))
         });
-        let (group, name, owns, view) = match (owner, found) {
+
+        let (group, name, owns_stateful_set, view) = match (owner, found) {
             (Some((group, name, uid)), Fact::Known(Some(view))) => {
                 (group, name.clone(), *uid == view.uid, Fact::Known(view))
             }
@@ -72,24 +80,27 @@ impl Manager {
             // There is no sign of an operator, so nothing is missing.
             (None, Fact::Known(None) | Fact::Unknown(_)) => return Self::StatefulSet,
         };
-        let (backups, deployments) = (Fact::Unknown(Why::NotAsked), Fact::Unknown(Why::NotAsked));
+
+        let backups = Fact::Unknown(Why::NotAsked);
+        let deployments = Fact::Unknown(Why::NotAsked);
         Self::Operator(Box::new(Operator {
             group,
             name,
-            owns,
+            owns_stateful_set,
             view,
             backups,
             deployments,
         }))
     }
 
-    /// The group in which the `MariaDB` object is looked up: that of the owner, else the current one.
+    /// The group in which the `MariaDB` object is looked up: that of the owner, else the current
+    /// one.
     #[must_use]
-    pub fn group_to_ask(set: &StatefulSet) -> ApiGroup {
+    pub fn lookup_api_group(set: &StatefulSet) -> OperatorApiGroup {
         set.owner
             .as_ref()
-            .and_then(super::kubernetes::Owner::operator)
-            .unwrap_or(ApiGroup::MariaDb)
+            .and_then(super::kubernetes::ControllerRef::operator_api_group)
+            .unwrap_or(OperatorApiGroup::MariaDb)
     }
 
     #[must_use]
@@ -102,77 +113,10 @@ impl Manager {
 
     /// Spec and status of the `MariaDB` object, if it could be read.
     #[must_use]
-    pub fn view(&self) -> Option<&OperatorView> {
+    pub fn operator_view(&self) -> Option<&OperatorView> {
         self.operator()?.view.known().ok()
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::kubernetes::Owner;
-    use crate::model::testing::{operator_view, stateful_set};
-
-    fn owned(api_version: &str, uid: &str) -> StatefulSet {
-        let owner = Owner {
-            api_version: api_version.into(),
-            kind: "MariaDB".into(),
-            name: "db".into(),
-            uid: uid.into(),
-        };
-        StatefulSet {
-            owner: Some(owner),
-            ..stateful_set(3)
-        }
-    }
-
-    #[test]
-    fn a_set_without_an_owner_and_an_object_has_no_operator() {
-        let forbidden = Why::Forbidden("get mariadbs.k8s.mariadb.com in namespace shop".into());
-        for found in [
-            Fact::Known(None),
-            Fact::Unknown(forbidden),
-            Fact::Unknown(Why::NotAsked),
-        ] {
-            assert_eq!(Manager::of(&stateful_set(3), found), Manager::StatefulSet);
-        }
-    }
-
-    #[test]
-    fn the_owner_names_the_operator_even_if_its_object_is_forbidden() {
-        for (api_version, group) in [
-            ("k8s.mariadb.com/v1alpha1", ApiGroup::MariaDb),
-            ("enterprise.mariadb.com/v1alpha1", ApiGroup::Enterprise),
-            ("mariadb.mmontes.io/v1alpha1", ApiGroup::Mmontes),
-        ] {
-            let set = owned(api_version, "1");
-            assert_eq!(Manager::group_to_ask(&set), group);
-            let why = Why::Forbidden("get mariadbs".into());
-            let manager = Manager::of(&set, Fact::Unknown(why.clone()));
-            let operator = manager.operator().unwrap();
-            assert_eq!(
-                (operator.group, operator.owns, operator.view.known().err()),
-                (group, true, Some(&why))
-            );
-        }
-        let chart = owned("helm.example/v1", "1");
-        assert_eq!(Manager::of(&chart, Fact::Known(None)), Manager::StatefulSet);
-    }
-
-    #[test]
-    fn an_object_of_the_name_manages_the_set_and_owns_it_only_by_uid() {
-        let view = operator_view();
-        for (set, owns) in [
-            (owned("k8s.mariadb.com/v1alpha1", &view.uid), true),
-            (
-                owned("k8s.mariadb.com/v1alpha1", "of an older object"),
-                false,
-            ),
-            (stateful_set(3), false),
-        ] {
-            let manager = Manager::of(&set, Fact::Known(Some(view.clone())));
-            assert_eq!(manager.operator().map(|operator| operator.owns), Some(owns));
-            assert_eq!(manager.view(), Some(&view));
-        }
-    }
-}
+mod tests;

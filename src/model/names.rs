@@ -12,15 +12,15 @@ pub struct Ordinal(pub u32);
 impl Ordinal {
     /// The ordinal of `pod` if it is named as the pods of `set` are (`SET-N`, no leading zeros).
     #[must_use]
-    pub fn of_pod(set: &str, pod: &str) -> Option<Self> {
+    pub fn from_pod_name(set: &str, pod: &str) -> Option<Self> {
         let digits = pod.strip_prefix(set)?.strip_prefix('-')?;
         let number: u32 = digits.parse().ok()?;
         (number.to_string() == digits).then_some(Self(number))
     }
 
-    /// The pod of `set` with this ordinal.
+    /// The name of the pod of `set` with this ordinal.
     #[must_use]
-    pub fn pod(self, set: &str) -> String {
+    pub fn pod_name(self, set: &str) -> String {
         format!("{set}-{self}")
     }
 }
@@ -31,14 +31,15 @@ impl fmt::Display for Ordinal {
     }
 }
 
-/// The StatefulSet whose pod has this name. `None`: it is not the name of such a pod.
+/// The name of the StatefulSet that a pod name belongs to. `None` if the name does not have the
+/// form `SET-N`.
 #[must_use]
-pub fn set_of_pod(pod: &str) -> Option<&str> {
+pub fn stateful_set_of_pod(pod: &str) -> Option<&str> {
     let (set, _) = pod.rsplit_once('-')?;
-    Ordinal::of_pod(set, pod).map(|_| set)
+    Ordinal::from_pod_name(set, pod).map(|_| set)
 }
 
-/// The StatefulSet a snapshot is about.
+/// The namespace and name of the StatefulSet that a snapshot describes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Target {
@@ -53,27 +54,4 @@ impl fmt::Display for Target {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
-        assert_eq!(Ordinal::of_pod("db", "db-10"), Some(Ordinal(10)));
-        for other in [
-            "db-01",
-            "db-+1",
-            "db-",
-            "db",
-            "db-1-bootstrap",
-            "other-1",
-            "dbx-1",
-        ] {
-            assert_eq!(Ordinal::of_pod("db", other), None, "{other}");
-        }
-        assert_eq!(Ordinal(3).pod("a-b"), "a-b-3");
-        assert_eq!(
-            (set_of_pod("a-b-3"), set_of_pod("a-b"), set_of_pod("3")),
-            (Some("a-b"), None, None)
-        );
-    }
-}
+mod tests;

@@ -16,23 +16,24 @@ pub struct OperatorDeployment {
 }
 
 impl OperatorDeployment {
-    /// From the tag of the image. `None`: it is no version (`latest`, a digest).
+    /// The operator's version, from the image tag. `None` if the tag is not a version (`latest`, a
+    /// digest).
     #[must_use]
     pub fn version(&self) -> Option<OperatorVersion> {
-        OperatorVersion::of_image(&self.image)
+        OperatorVersion::from_image(&self.image)
     }
 }
 
-/// The version of the operator that manages the cluster. Its objects do not name it, so all Deployments must have the same version.
-///
-/// # Errors
-/// There is none, its image has no version, or the versions differ.
-pub fn of_all(deployments: &Fact<Vec<OperatorDeployment>>) -> Fact<OperatorVersion> {
+/// The version of the operator that manages the cluster. The cluster's objects do not name it, so
+/// all Deployments must have the same version. Unknown if there is no Deployment, an image has no
+/// version, or the versions differ.
+pub fn common_version(deployments: &Fact<Vec<OperatorDeployment>>) -> Fact<OperatorVersion> {
     let deployments = match deployments {
         Fact::Known(deployments) => deployments,
         Fact::Unknown(why) => return Fact::Unknown(why.clone()),
     };
-    let failed = |why: String| Fact::Unknown(Why::Failed(why));
+
+    let failed = |reason: String| Fact::Unknown(Why::Failed(reason));
     let mut versions: Vec<OperatorVersion> = Vec::new();
     for deployment in deployments {
         let Some(version) = deployment.version() else {
@@ -43,8 +44,10 @@ pub fn of_all(deployments: &Fact<Vec<OperatorDeployment>>) -> Fact<OperatorVersi
         };
         versions.push(version);
     }
+
     versions.sort();
     versions.dedup();
+
     match versions[..] {
         [] => failed("no Deployment of mariadb-operator was found".to_owned()),
         [only] => Fact::Known(only),
@@ -59,38 +62,4 @@ pub fn of_all(deployments: &Fact<Vec<OperatorDeployment>>) -> Fact<OperatorVersi
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn operators_of_one_version_give_the_version() {
-        let version = |tags: &[&str]| {
-            let deployment = |tag: &&str| OperatorDeployment {
-                namespace: "ops".into(),
-                name: "op".into(),
-                image: format!("r.example:5000/op{tag}"),
-            };
-            match of_all(&Fact::Known(tags.iter().map(deployment).collect())) {
-                Fact::Known(version) => version.to_string(),
-                Fact::Unknown(why) => why.to_string(),
-            }
-        };
-        assert_eq!(version(&[":v25.10.4"]), "25.10.4");
-        assert_eq!(version(&[":25.10.4", ":v25.10.4@sha256:00ff"]), "25.10.4");
-        assert_eq!(version(&[]), "no Deployment of mariadb-operator was found");
-        assert!(
-            version(&[":26.10.1", ":25.10.4"]).contains("the versions 25.10.4, 26.10.1 run here")
-        );
-        for tag in ["", ":latest", "@sha256:00ff"] {
-            assert!(
-                version(&[":25.10.4", tag])
-                    .ends_with(&format!("shows no version: r.example:5000/op{tag}")),
-                "{tag}"
-            );
-        }
-        assert_eq!(
-            of_all(&Fact::Unknown(Why::NotAsked)),
-            Fact::Unknown(Why::NotAsked)
-        );
-    }
-}
+mod tests;

@@ -2,39 +2,40 @@
 
 use jiff::Timestamp;
 
-/// On the objects of `backup schedule`: the name of the schedule.
+/// The label with the schedule's name, on the objects that `backup schedule` creates.
 pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
-/// On the same objects: the name of the cluster.
+/// The label with the cluster's name, on the objects that `backup schedule` creates.
 pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
-/// On its CronJobs: the argument for `backup list`.
+/// The annotation on a backup CronJob that holds the storage argument for `backup list`.
 pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
-/// On the CronJob that copies binary logs.
-pub const LOGS_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
+/// The annotation that marks the CronJob that copies binary logs.
+pub const COPIES_LOGS_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
 
 /// A CronJob that runs a backup program, and names the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupCronJob {
     pub name: String,
     pub cron: String,
-    pub suspended: bool,
-    pub running: bool,
-    pub created: Option<Timestamp>,
+    pub is_suspended: bool,
+    pub is_running: bool,
+    pub created_at: Option<Timestamp>,
     pub last_scheduled: Option<Timestamp>,
     pub last_success: Option<Timestamp>,
-    /// `pvc/NAME` of the first PVC that it mounts.
+    /// The first PVC that the CronJob mounts, as `pvc/NAME`.
     pub storage: Option<String>,
-    /// It copies binary logs, and makes no backups.
+    /// The CronJob copies binary logs and makes no backups.
     pub copies_logs: bool,
 }
 
 /// Whether more than two intervals of the schedule have passed.
 #[must_use]
 pub fn is_overdue(cron: &str, since: Timestamp, now: Timestamp) -> bool {
-    interval_hours(cron).is_some_and(|interval| now.duration_since(since).as_hours() > 2 * interval)
+    max_interval_hours(cron)
+        .is_some_and(|interval| now.duration_since(since).as_hours() > 2 * interval)
 }
 
-/// An upper bound of the time between two runs, in hours; `None`: the schedule is not understood.
-fn interval_hours(cron: &str) -> Option<i64> {
+/// An upper bound on the time between two runs, in hours. `None` if the schedule is not understood.
+fn max_interval_hours(cron: &str) -> Option<i64> {
     let schedule = cron.trim();
     match schedule {
         "@hourly" => return Some(1),
@@ -43,10 +44,12 @@ fn interval_hours(cron: &str) -> Option<i64> {
         "@monthly" => return Some(31 * 24),
         _ => {}
     }
+
     let fields: Vec<&str> = schedule.split_whitespace().collect();
     let [_, hour, day, month, weekday] = fields[..] else {
         return None;
     };
+
     // A list or a step runs more often, which only makes the bound looser.
     Some(match (hour, day, month, weekday) {
         (_, _, month, _) if month != "*" => 366 * 24,
@@ -58,23 +61,4 @@ fn interval_hours(cron: &str) -> Option<i64> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_schedule_gives_the_longest_time_between_two_runs() {
-        for (schedule, hours) in [
-            ("*/10 * * * *", Some(1)),
-            ("0 3 * * *", Some(24)),
-            ("0 */6 * * *", Some(24)),
-            ("30 2 * * 0", Some(7 * 24)),
-            ("0 3 1 * *", Some(31 * 24)),
-            ("0 3 1 1 *", Some(366 * 24)),
-            ("@daily", Some(24)),
-            ("@every 5m", None),
-            ("", None),
-        ] {
-            assert_eq!(interval_hours(schedule), hours, "{schedule}");
-        }
-    }
-}
+mod tests;

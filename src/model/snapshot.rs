@@ -5,48 +5,53 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::backup::{LastBackup, Method};
+use super::backup::{BackupCreationMethod, LastBackup};
 use super::disk::Disk;
 use super::fact::{Fact, Why};
+use super::journal_summary::JournalSummary;
 use super::kubernetes::{Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, StatefulSet};
 use super::manager::Manager;
 use super::names::{Ordinal, Target};
 use super::operator::BackupKind;
-use super::outside::Outside;
+use super::outside::OutsideMembers;
 use super::recovered::LastStart;
+use super::replication_source::ip_in_dns_name;
 use super::server::Server;
-use super::source::address_in;
-use super::start_failure::FailedStart;
-use super::undertaking::Undertaking;
+use super::start_failure::FailingContainer;
 use super::volumes::VolumeFacts;
 
-/// One check of one cluster. Fixtures, bundles and replay are this value.
+/// Everything that one check observed about one cluster. Fixtures, bundles and replays store this
+/// value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
-    pub taken: Timestamp,
+    #[serde(rename = "taken")]
+    pub taken_at: Timestamp,
     pub target: Target,
-    pub objects: Objects,
+    pub objects: ClusterObjects,
     /// Every ordinal of the StatefulSet, and every other pod that it still has.
     pub members: BTreeMap<Ordinal, Member>,
-    /// How the latest run of Galera members ended that crash beside a primary component, by their logs. Optional.
+    /// For each Galera member that is crash-looping while a primary component exists: how its
+    /// latest run ended, according to its log. Optional.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_starts: BTreeMap<Ordinal, Fact<Option<LastStart>>>,
-    /// Containers that do not keep running, and the reasons in their logs. Optional.
+    /// The containers that keep exiting, with the reasons from their logs. Optional.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failed_starts: Vec<FailedStart>,
-    /// Only operations on PVCs read these.
+    pub failed_starts: Vec<FailingContainer>,
+    /// Details of the PVCs. Only operations on PVCs read them.
     #[serde(skip)]
     pub storage: Box<VolumeFacts>,
-    /// Only commands that may bootstrap a Galera cluster read this, while no member is Primary.
+    /// The Galera members outside the StatefulSet. Only commands that may bootstrap a cluster read
+    /// them, and only while no member is Primary.
     #[serde(skip)]
-    pub outside: Box<Outside>,
+    pub outside_members: Box<OutsideMembers>,
 }
 
-/// What the API server returned. Everything except the StatefulSet is optional: without a permission it is unknown.
+/// The Kubernetes objects of a cluster. All except the StatefulSet are optional, and unknown if the
+/// permission to read them is missing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Objects {
+pub struct ClusterObjects {
     pub stateful_set: StatefulSet,
     pub claims: Fact<Vec<Claim>>,
     pub services: Fact<Vec<Service>>,
@@ -54,30 +59,33 @@ pub struct Objects {
     pub nodes: Fact<Vec<Node>>,
     pub events: Fact<Vec<Event>>,
     pub manager: Manager,
-    /// What this program has begun on this cluster.
+    /// What the journal records about this program's operations on the cluster.
     #[serde(default = "not_asked", skip_serializing_if = "is_not_asked")]
-    pub undertaking: Fact<Undertaking>,
-    /// The server that this program promoted last. `None`: the journal names none, or was not read.
+    #[serde(rename = "undertaking")]
+    pub journal_summary: Fact<JournalSummary>,
+    /// The server that this program promoted last. `None` if the journal names none, or was not
+    /// read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_primary: Option<Ordinal>,
-    /// The last success of the CronJobs of `backup schedule`. Only `status` of one cluster reads it.
+    /// The last successful run of the CronJobs of `backup schedule`. Only `status` for a single
+    /// cluster reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled_backup: Option<Box<LastBackup>>,
 }
 
-const fn not_asked() -> Fact<Undertaking> {
+const fn not_asked() -> Fact<JournalSummary> {
     Fact::Unknown(Why::NotAsked)
 }
 
-fn is_not_asked(undertaking: &Fact<Undertaking>) -> bool {
-    *undertaking == not_asked()
+fn is_not_asked(summary: &Fact<JournalSummary>) -> bool {
+    *summary == not_asked()
 }
 
 /// One ordinal: its pod and volume in Kubernetes, the report of its server, and its files.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// `None`: there is no pod of this ordinal.
+    /// `None` if there is no pod with this ordinal.
     pub pod: Option<Pod>,
     pub server: Fact<Server>,
     pub files: Fact<Disk>,
@@ -89,32 +97,34 @@ impl Snapshot {
     pub fn last_backup(&self) -> Option<LastBackup> {
         let recorded = self
             .objects
-            .undertaking
+            .journal_summary
             .known()
             .ok()
-            .and_then(|known| known.backup.clone());
-        let by_operator = self
+            .and_then(|summary| summary.last_backup.clone());
+        let operator_backups = self
             .objects
             .manager
             .operator()
             .and_then(|operator| operator.backups.known().ok());
-        let succeeded = by_operator.into_iter().flatten().filter_map(|backup| {
+
+        let operator_successes = operator_backups.into_iter().flatten().filter_map(|backup| {
             let (kind, method) = match backup.kind {
-                BackupKind::Logical => ("backup", Method::Logical),
-                BackupKind::Physical => ("physicalbackup", Method::Physical),
+                BackupKind::Logical => ("backup", BackupCreationMethod::Logical),
+                BackupKind::Physical => ("physicalbackup", BackupCreationMethod::Physical),
             };
-            let place = format!("{kind}/{}", backup.name);
+            let location = format!("{kind}/{}", backup.name);
             Some(LastBackup {
-                place,
-                on: None,
+                location,
+                local_host: None,
                 method,
                 as_of: backup.last_success()?,
                 size_bytes: None,
                 description: None,
             })
         });
+
         let scheduled = self.objects.scheduled_backup.as_deref().cloned();
-        succeeded
+        operator_successes
             .chain(scheduled)
             .chain(recorded)
             .max_by_key(|backup| backup.as_of)
@@ -123,27 +133,30 @@ impl Snapshot {
     /// The pod name of an ordinal.
     #[must_use]
     pub fn pod_name(&self, ordinal: Ordinal) -> String {
-        ordinal.pod(&self.target.name)
+        ordinal.pod_name(&self.target.name)
     }
 
-    /// The ordinal a host name or IP belongs to: `db-0`, `db-0.SERVICE`, `db-0.SERVICE.NAMESPACE.svc…`, or the name that cluster
-    /// DNS gives to its address. A pod of that name in another namespace is not meant.
+    /// The ordinal that a host name or IP address belongs to: `db-0`, `db-0.SERVICE`,
+    /// `db-0.SERVICE.NAMESPACE.svc…`, or the name that cluster DNS gives to the pod's address. A
+    /// pod of the same name in another namespace does not match.
     #[must_use]
-    pub fn ordinal_at(&self, host: &str) -> Option<Ordinal> {
+    pub fn ordinal_for_host(&self, host: &str) -> Option<Ordinal> {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let mut labels = host.split('.');
         let pod = labels
             .next()
-            .and_then(|name| Ordinal::of_pod(&self.target.name, name));
-        let here = labels
+            .and_then(|name| Ordinal::from_pod_name(&self.target.name, name));
+        let is_in_this_set = labels
             .next()
             .is_none_or(|service| service == self.objects.stateful_set.service_name)
             && labels
                 .next()
                 .is_none_or(|namespace| namespace == self.target.namespace)
             && labels.next().is_none_or(|kind| kind == "svc");
-        let address = address_in(&host).map_or_else(|| host.clone(), |address| address.to_string());
-        let is_ip = |member: &Member| {
+
+        let address =
+            ip_in_dns_name(&host).map_or_else(|| host.clone(), |address| address.to_string());
+        let has_ip = |member: &Member| {
             member
                 .pod
                 .as_ref()
@@ -152,87 +165,50 @@ impl Snapshot {
         let by_ip = || {
             self.members
                 .iter()
-                .find(|(_, member)| is_ip(member))
+                .find(|(_, member)| has_ip(member))
                 .map(|(ordinal, _)| *ordinal)
         };
-        pod.filter(|ordinal| here && self.members.contains_key(ordinal))
+
+        pod.filter(|ordinal| is_in_this_set && self.members.contains_key(ordinal))
             .or_else(by_ip)
     }
 
     /// Whether the node that a PVC records is known to be gone, NotReady or out of service.
     #[must_use]
     pub fn is_node_down(&self, claim: &Claim) -> bool {
-        let serves = |node: &Node| {
-            Some(&node.name) == claim.node.as_ref()
+        let is_healthy_claim_node = |node: &Node| {
+            Some(&node.name) == claim.selected_node.as_ref()
                 && node.ready == NodeReady::Yes
                 && !node.is_out_of_service()
         };
-        claim.node.is_some()
+
+        claim.selected_node.is_some()
             && self
                 .objects
                 .nodes
                 .known()
-                .is_ok_and(|nodes| !nodes.iter().any(serves))
+                .is_ok_and(|nodes| !nodes.iter().any(is_healthy_claim_node))
     }
 
-    /// Whether nothing can have changed since a moment ago: no pod exists, and the StatefulSet creates none.
+    /// Whether no pod exists and the StatefulSet creates none, so that nothing can have changed
+    /// since the previous check.
     #[must_use]
-    pub fn is_still(&self) -> bool {
+    pub fn is_scaled_to_zero(&self) -> bool {
         let set = &self.objects.stateful_set;
-        let is_empty = self.members.values().all(|member| member.pod.is_none());
-        set.replicas == 0 && set.observed_generation >= set.generation && is_empty
+        let has_no_pods = self.members.values().all(|member| member.pod.is_none());
+        set.replicas == 0 && set.observed_generation >= set.generation && has_no_pods
     }
 
-    /// The members that the StatefulSet runs now, `[start, start + replicas)`.
-    pub fn expected(&self) -> impl Iterator<Item = (Ordinal, &Member)> {
+    /// The members that the StatefulSet should run now: the ordinals `[start_ordinal, start_ordinal
+    /// + replicas)`.
+    pub fn expected_members(&self) -> impl Iterator<Item = (Ordinal, &Member)> {
         let set = &self.objects.stateful_set;
         self.members
             .iter()
             .map(|(ordinal, member)| (*ordinal, member))
-            .filter(|(ordinal, _)| set.wants(*ordinal))
+            .filter(|(ordinal, _)| set.includes_ordinal(*ordinal))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::testing::{healthy_galera, healthy_replication, moment, zero_uuid};
-
-    #[test]
-    fn a_host_is_a_pod_by_its_name_here_or_its_ip() {
-        let seen = healthy_galera();
-        for host in [
-            "db-1",
-            "db-1.db",
-            "db-1.db.shop",
-            "db-1.db.shop.svc.cluster.local",
-            "127.0.0.12",
-        ] {
-            assert_eq!(seen.ordinal_at(host), Some(Ordinal(1)), "{host}");
-        }
-        for host in [
-            "",
-            "db",
-            "db-7",
-            "db-1.db.other.svc",
-            "db-1.example.org",
-            "10.0.0.1",
-            "db-01",
-        ] {
-            assert_eq!(seen.ordinal_at(host), None, "{host}");
-        }
-    }
-
-    #[test]
-    fn a_snapshot_survives_being_written_down() {
-        for seen in [
-            healthy_galera(),
-            healthy_replication(),
-            zero_uuid(),
-            moment(["killed-1s-n1", "-", "-"]),
-        ] {
-            let text = serde_json::to_string(&seen).unwrap();
-            assert_eq!(serde_json::from_str::<Snapshot>(&text).unwrap(), seen);
-        }
-    }
-}
+mod tests;

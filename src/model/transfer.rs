@@ -5,158 +5,191 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::disk::{Copying, TransferSide};
+use super::disk::{SstProcess, TransferSide};
 use super::fact::{Fact, Why};
-use super::galera::{Groups, donors};
+use super::galera::{GaleraComponents, donor_ordinals};
 use super::names::Ordinal;
 use super::snapshot::Snapshot;
 
 /// How many seconds a transfer has to run before its rate is meaningful.
-const FIRST: u64 = 10;
+const MIN_SECONDS_FOR_RATE: u64 = 10;
 
 /// One SST, as far as its two sides can be seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transfer {
-    /// `None`: a donor sends, but no member of this StatefulSet is seen to receive.
+pub struct StateTransfer {
+    /// `None` if a donor is sending, but no member of this StatefulSet is seen to receive.
     pub joiner: Option<Ordinal>,
-    /// `None`: the donor is unknown.
+    /// `None` if the donor is unknown.
     pub donor: Option<Ordinal>,
-    /// `rsync`, `mariabackup`, … by the name of the script.
+    /// The SST method (`rsync`, `mariabackup`, …), from the name of the script.
     pub method: Option<String>,
-    /// Seconds since the donor began, or since the joiner waits, if the donor does not show it.
-    pub running: Option<u64>,
-    /// Bytes in files that were written on the joiner since it began. rsync writes over older files in place, and such a file
-    /// counts completely from its first byte on: the value is rather too high than too low.
-    pub received: Fact<u64>,
+    /// Seconds since the donor began; or, if the donor does not show that, since the joiner began
+    /// to wait.
+    pub elapsed_seconds: Option<u64>,
+    /// The size of the files written on the joiner since the transfer began. rsync overwrites older
+    /// files in place, and such a file counts completely from its first byte, so the value tends to
+    /// be too high.
+    pub received_bytes: Fact<u64>,
     /// Size of the copied files on the donor: approximately the final size.
-    pub total: Fact<u64>,
+    pub total_bytes: Fact<u64>,
 }
 
-impl Transfer {
+impl StateTransfer {
     /// Every transfer that is seen on at least one side, by joiner.
     #[must_use]
-    pub fn all(seen: &Snapshot, groups: &Groups) -> Vec<Self> {
-        let on = |side: TransferSide| {
-            seen.members
+    pub fn find_all(snapshot: &Snapshot, components: &GaleraComponents) -> Vec<Self> {
+        let ordinals_on_side = |side: TransferSide| {
+            snapshot
+                .members
                 .keys()
                 .copied()
-                .filter(move |ordinal| copying(seen, *ordinal, side).is_some())
+                .filter(move |ordinal| sst_process_on(snapshot, *ordinal, side).is_some())
         };
-        let joiners: BTreeSet<Ordinal> = groups
-            .joiners(seen)
+        let joiners: BTreeSet<Ordinal> = components
+            .joiners(snapshot)
             .into_iter()
-            .chain(on(TransferSide::Joiner))
+            .chain(ordinals_on_side(TransferSide::Joiner))
             .collect();
-        let donors: BTreeSet<Ordinal> = donors(seen)
+        let donors: BTreeSet<Ordinal> = donor_ordinals(snapshot)
             .into_iter()
-            .chain(on(TransferSide::Donor))
+            .chain(ordinals_on_side(TransferSide::Donor))
             .collect();
-        let gives_to = |donor: Ordinal| {
-            seen.ordinal_at(copying(seen, donor, TransferSide::Donor)?.peer.as_deref()?)
+
+        let recipient_of = |donor: Ordinal| {
+            snapshot.ordinal_for_host(
+                sst_process_on(snapshot, donor, TransferSide::Donor)?
+                    .peer
+                    .as_deref()?,
+            )
         };
         let donor_of = |joiner: Ordinal| {
-            let told = donors
+            let named_donor = donors
                 .iter()
                 .copied()
-                .find(|donor| gives_to(*donor) == Some(joiner));
-            let only = donors.first().copied().filter(|donor| {
-                donors.len() == 1 && joiners.len() == 1 && gives_to(*donor).is_none()
+                .find(|donor| recipient_of(*donor) == Some(joiner));
+            let sole_donor = donors.first().copied().filter(|donor| {
+                donors.len() == 1 && joiners.len() == 1 && recipient_of(*donor).is_none()
             });
-            told.or(only)
+            named_donor.or(sole_donor)
         };
-        let found = joiners
+
+        let with_joiner = joiners
             .iter()
-            .map(|joiner| Self::between(seen, Some(*joiner), donor_of(*joiner)));
-        let mut found: Vec<Self> = found.collect();
-        let known: BTreeSet<Ordinal> = found.iter().filter_map(|transfer| transfer.donor).collect();
-        found.extend(
+            .map(|joiner| Self::between(snapshot, Some(*joiner), donor_of(*joiner)));
+        let mut transfers: Vec<Self> = with_joiner.collect();
+        let matched_donors: BTreeSet<Ordinal> = transfers
+            .iter()
+            .filter_map(|transfer| transfer.donor)
+            .collect();
+        transfers.extend(
             donors
-                .difference(&known)
-                .map(|donor| Self::between(seen, None, Some(*donor))),
+                .difference(&matched_donors)
+                .map(|donor| Self::between(snapshot, None, Some(*donor))),
         );
-        found
+        transfers
     }
 
-    fn between(seen: &Snapshot, joiner: Option<Ordinal>, donor: Option<Ordinal>) -> Self {
-        let gives = donor.and_then(|donor| copying(seen, donor, TransferSide::Donor));
-        let takes = joiner.and_then(|joiner| copying(seen, joiner, TransferSide::Joiner));
+    fn between(snapshot: &Snapshot, joiner: Option<Ordinal>, donor: Option<Ordinal>) -> Self {
+        let donor_process =
+            donor.and_then(|donor| sst_process_on(snapshot, donor, TransferSide::Donor));
+        let joiner_process =
+            joiner.and_then(|joiner| sst_process_on(snapshot, joiner, TransferSide::Joiner));
         Self {
             joiner,
             donor,
-            method: takes.or(gives).map(|copying| copying.method.clone()),
-            running: gives.or(takes).map(|copying| copying.seconds),
-            received: bytes(seen, joiner, takes, "the joiner is unknown"),
-            total: bytes(seen, donor, gives, "the donor is unknown"),
+            method: joiner_process
+                .or(donor_process)
+                .map(|copying| copying.method.clone()),
+            elapsed_seconds: donor_process
+                .or(joiner_process)
+                .map(|copying| copying.elapsed_seconds),
+            received_bytes: measured_bytes(
+                snapshot,
+                joiner,
+                joiner_process,
+                "the joiner is unknown",
+            ),
+            total_bytes: measured_bytes(snapshot, donor, donor_process, "the donor is unknown"),
         }
     }
 
-    /// Bytes a second since it began. `None`: it has run for too short a time, or the joiner cannot be seen.
+    /// The average transfer rate. `None` if the transfer has not run long enough, or the joiner
+    /// cannot be observed.
     #[must_use]
-    pub fn pace(&self) -> Option<u64> {
-        let running = self.running.filter(|running| *running >= FIRST)?;
-        Some(self.received.known().ok()? / running)
+    pub fn bytes_per_second(&self) -> Option<u64> {
+        let elapsed_seconds = self
+            .elapsed_seconds
+            .filter(|elapsed_seconds| *elapsed_seconds >= MIN_SECONDS_FOR_RATE)?;
+        Some(self.received_bytes.known().ok()? / elapsed_seconds)
     }
 
-    /// The remaining bytes.
     #[must_use]
-    pub fn missing(&self) -> Option<u64> {
+    pub fn remaining_bytes(&self) -> Option<u64> {
         Some(
-            self.total
+            self.total_bytes
                 .known()
                 .ok()?
-                .saturating_sub(*self.received.known().ok()?),
+                .saturating_sub(*self.received_bytes.known().ok()?),
         )
     }
 
-    /// Seconds until everything is copied at this rate. The joiner then has to prepare the copy, which takes more time. `None`:
-    /// unknown, or nothing arrives.
+    /// The seconds until everything is copied at the current rate. The joiner then needs more time
+    /// to prepare the copy. `None` if the rate is unknown or nothing arrives.
     #[must_use]
-    pub fn left(&self) -> Option<u64> {
-        self.missing()?.checked_div(self.pace()?)
+    pub fn remaining_seconds(&self) -> Option<u64> {
+        self.remaining_bytes()?
+            .checked_div(self.bytes_per_second()?)
     }
 }
 
-fn copying(seen: &Snapshot, ordinal: Ordinal, side: TransferSide) -> Option<&Copying> {
-    seen.members
+fn sst_process_on(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    side: TransferSide,
+) -> Option<&SstProcess> {
+    snapshot
+        .members
         .get(&ordinal)?
         .files
         .known()
         .ok()?
-        .copying
+        .sst_process
         .as_ref()
         .filter(|copying| copying.side == side)
 }
 
-fn bytes(
-    seen: &Snapshot,
+fn measured_bytes(
+    snapshot: &Snapshot,
     ordinal: Option<Ordinal>,
-    copying: Option<&Copying>,
-    absent: &str,
+    process: Option<&SstProcess>,
+    missing_member_reason: &str,
 ) -> Fact<u64> {
-    let why = |text: &str| Why::Failed(text.to_owned());
-    let Some(member) = ordinal.and_then(|ordinal| seen.members.get(&ordinal)) else {
-        return Fact::Unknown(why(absent));
+    let failure = |text: &str| Why::Failed(text.to_owned());
+    let Some(member) = ordinal.and_then(|ordinal| snapshot.members.get(&ordinal)) else {
+        return Fact::Unknown(failure(missing_member_reason));
     };
-    match (&member.files, copying) {
+
+    match (&member.files, process) {
         (Fact::Unknown(why), _) => Fact::Unknown(why.clone()),
-        (_, None) => Fact::Unknown(why("no script of a state transfer runs in the container")),
-        (_, Some(copying)) => Fact::from(
-            copying
-                .bytes
-                .ok_or_else(|| why("the files of the data directory could not be counted in time")),
-        ),
+        (_, None) => Fact::Unknown(failure(
+            "no script of a state transfer runs in the container",
+        )),
+        (_, Some(process)) => Fact::from(process.bytes.ok_or_else(|| {
+            failure("the files of the data directory could not be counted in time")
+        })),
     }
 }
 
 /// A number of bytes for the user: `512 KiB`, `45 MiB`, `1.9 GiB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Bytes(pub u64);
+pub struct ByteSize(pub u64);
 
-impl fmt::Display for Bytes {
+impl fmt::Display for ByteSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0 < 1 << 10 {
             return write!(f, "{} B", self.0);
         }
+
         let units = ["KiB", "MiB", "GiB", "TiB"];
         let unit = (1..units.len())
             .rev()
@@ -173,106 +206,4 @@ impl fmt::Display for Bytes {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::testing::{files_of, healthy_galera};
-
-    fn copies(
-        seen: &mut Snapshot,
-        ordinal: u32,
-        side: TransferSide,
-        peer: Option<&str>,
-        seconds: u64,
-        mib: u64,
-    ) {
-        files_of(seen, ordinal).copying = Some(Copying {
-            side,
-            method: "rsync".to_owned(),
-            seconds,
-            peer: peer.map(str::to_owned),
-            bytes: Some(mib << 20),
-        });
-    }
-
-    #[test]
-    fn two_sides_make_a_transfer_with_a_pace() {
-        let mut seen = healthy_galera();
-        copies(&mut seen, 0, TransferSide::Donor, Some("db-2.db"), 20, 2000);
-        copies(&mut seen, 2, TransferSide::Joiner, None, 25, 400);
-        let [transfer] = &Transfer::all(&seen, &Groups::of(&seen))[..] else {
-            panic!("one transfer")
-        };
-        assert_eq!(
-            (transfer.joiner, transfer.donor),
-            (Some(Ordinal(2)), Some(Ordinal(0)))
-        );
-        assert_eq!(
-            (transfer.running, transfer.pace(), transfer.left()),
-            (Some(20), Some(20 << 20), Some(80))
-        );
-        // In its first seconds the rate is not meaningful.
-        copies(&mut seen, 0, TransferSide::Donor, Some("db-2.db"), 9, 2000);
-        let transfer = &Transfer::all(&seen, &Groups::of(&seen))[0];
-        assert_eq!(
-            (transfer.pace(), transfer.left(), transfer.missing()),
-            (None, None, Some(1600 << 20))
-        );
-    }
-
-    #[test]
-    fn a_transfer_of_which_one_side_is_hidden_makes_nothing_up() {
-        let mut seen = healthy_galera();
-        copies(&mut seen, 2, TransferSide::Joiner, None, 25, 400);
-        seen.members.get_mut(&Ordinal(0)).unwrap().files = Fact::Unknown(Why::NotAsked);
-        let transfer = &Transfer::all(&seen, &Groups::of(&seen))[0];
-        assert_eq!(
-            (transfer.donor, transfer.missing(), transfer.left()),
-            (None, None, None)
-        );
-        assert_eq!(transfer.running, Some(25), "since the joiner waits");
-        let mut alone = healthy_galera();
-        copies(
-            &mut alone,
-            0,
-            TransferSide::Donor,
-            Some("10.9.9.9"),
-            20,
-            2000,
-        );
-        let transfer = &Transfer::all(&alone, &Groups::of(&alone))[0];
-        assert_eq!((transfer.joiner, transfer.donor), (None, Some(Ordinal(0))));
-    }
-
-    #[test]
-    fn two_transfers_at_once_are_distinguished_by_their_targets() {
-        let mut seen = healthy_galera();
-        copies(&mut seen, 0, TransferSide::Donor, Some("db-1.db"), 20, 2000);
-        copies(&mut seen, 1, TransferSide::Joiner, None, 25, 1);
-        copies(&mut seen, 2, TransferSide::Joiner, None, 25, 1);
-        let found = Transfer::all(&seen, &Groups::of(&seen));
-        assert_eq!(
-            found
-                .iter()
-                .map(|one| (one.joiner, one.donor))
-                .collect::<Vec<_>>(),
-            [
-                (Some(Ordinal(1)), Some(Ordinal(0))),
-                (Some(Ordinal(2)), None)
-            ]
-        );
-    }
-
-    #[test]
-    fn bytes_are_written_with_two_digits_or_more() {
-        for (bytes, text) in [
-            (884, "884 B"),
-            (5 << 10, "5 KiB"),
-            (1 << 20, "1.0 MiB"),
-            (45 << 20, "45 MiB"),
-            (1_990_000_000, "1.8 GiB"),
-            (u64::MAX, "16777215 TiB"),
-        ] {
-            assert_eq!(Bytes(bytes).to_string(), text);
-        }
-    }
-}
+mod tests;

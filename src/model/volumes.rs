@@ -1,4 +1,5 @@
-//! PVCs with everything that expansion and deletion depend on, and the contents of a data directory.
+//! PVCs with everything that expansion and deletion depend on, and the contents of a data
+//! directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,35 +12,43 @@ use super::disk::{Disk, ServerProcess, StateFile};
 use super::fact::{Fact, Why};
 use super::gtid::GtidState;
 
-/// A `PersistentVolumeClaim`.
+/// A `PersistentVolumeClaim`, with the fields that its expansion and deletion depend on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Volume {
+pub struct PvcDetails {
     pub name: String,
     pub uid: String,
     pub labels: BTreeMap<String, String>,
-    pub deletion: Option<Timestamp>,
-    /// The pod among its `ownerReferences`: the PVC is deleted with it (safety B2).
-    pub deleted_with: Option<String>,
+    #[serde(rename = "deletion")]
+    pub deletion_timestamp: Option<Timestamp>,
+    /// The pod among the PVC's `ownerReferences`. The PVC is deleted together with it (safety B2).
+    #[serde(rename = "deletedWith")]
+    pub owner_pod: Option<String>,
     pub phase: String,
     /// `spec.resources.requests.storage`.
-    pub requested: Option<String>,
+    #[serde(rename = "requested")]
+    pub requested_size: Option<String>,
     /// `status.capacity.storage`.
     pub capacity: Option<String>,
-    pub class: Option<String>,
-    /// The `PersistentVolume` it is bound to.
-    pub volume: Option<String>,
-    /// Types of the conditions that hold: `Resizing`, `FileSystemResizePending` …
+    #[serde(rename = "class")]
+    pub storage_class: Option<String>,
+    /// The `PersistentVolume` that the PVC is bound to.
+    #[serde(rename = "volume")]
+    pub volume_name: Option<String>,
+    /// The types of the conditions that are true, such as `Resizing` or `FileSystemResizePending`.
     pub conditions: Vec<String>,
-    /// `status.allocatedResourceStatuses.storage`: how far an expansion is, in the words of Kubernetes.
-    pub resize: Option<String>,
+    /// `status.allocatedResourceStatuses.storage`: how far an expansion is, in the words of
+    /// Kubernetes.
+    #[serde(rename = "resize")]
+    pub resize_status: Option<String>,
 }
 
-impl Volume {
-    /// `policies`: by `PersistentVolume`.
+impl PvcDetails {
+    /// The reclaim policy of the bound volume. `policies` maps `PersistentVolume` names to their
+    /// policies.
     #[must_use]
     pub fn reclaim_policy(&self, policies: &Fact<BTreeMap<String, String>>) -> Fact<String> {
-        match (&self.volume, policies.known()) {
+        match (&self.volume_name, policies.known()) {
             (None, _) => Fact::Unknown(Why::Failed("it has no volume".to_owned())),
             (Some(name), Ok(policies)) => policies.get(name).cloned().map_or_else(
                 || Fact::Unknown(Why::Failed(format!("there is no PersistentVolume {name}"))),
@@ -49,36 +58,36 @@ impl Volume {
         }
     }
 
-    /// Whether Kubernetes reports that it is being expanded.
+    /// Whether Kubernetes reports that the PVC is being expanded.
     #[must_use]
-    pub fn grows(&self) -> bool {
+    pub fn is_expanding(&self) -> bool {
         self.conditions
             .iter()
             .any(|condition| matches!(condition.as_str(), "Resizing" | "FileSystemResizePending"))
     }
 
-    /// Why an expansion cannot succeed any more: the storage does not support the size. After other errors, Kubernetes tries
-    /// again.
+    /// The resize status, if it says that the expansion cannot succeed because the storage does not
+    /// support the size. After other errors, Kubernetes tries again.
     #[must_use]
-    pub fn cannot_grow(&self) -> Option<&str> {
-        self.resize
+    pub fn infeasible_resize_status(&self) -> Option<&str> {
+        self.resize_status
             .as_deref()
             .filter(|status| status.ends_with("Infeasible"))
     }
 }
 
 /// The pods that mount each PVC.
-pub type Mounts = BTreeMap<String, BTreeSet<String>>;
+pub type PodsByPvc = BTreeMap<String, BTreeSet<String>>;
 
 /// The PVCs of a StatefulSet, and what their deletion or expansion depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VolumeFacts {
-    pub volumes: Fact<Vec<Volume>>,
-    pub mounts: Fact<Mounts>,
-    /// Reclaim policies by `PersistentVolume`.
-    pub reclaim: Fact<BTreeMap<String, String>>,
-    /// By name. `Known(None)`: there is no such class.
-    pub classes: BTreeMap<String, Fact<Option<StorageClass>>>,
+    pub volumes: Fact<Vec<PvcDetails>>,
+    pub mounts: Fact<PodsByPvc>,
+    /// The reclaim policy of each `PersistentVolume`, by name.
+    pub reclaim_policies: Fact<BTreeMap<String, String>>,
+    /// The StorageClasses by name. `Known(None)` if there is no such class.
+    pub storage_classes: BTreeMap<String, Fact<Option<StorageClass>>>,
     /// The size in each claim template.
     pub template_sizes: BTreeMap<String, String>,
 }
@@ -88,8 +97,8 @@ impl Default for VolumeFacts {
         Self {
             volumes: Fact::Unknown(Why::NotAsked),
             mounts: Fact::Unknown(Why::NotAsked),
-            reclaim: Fact::Unknown(Why::NotAsked),
-            classes: BTreeMap::new(),
+            reclaim_policies: Fact::Unknown(Why::NotAsked),
+            storage_classes: BTreeMap::new(),
             template_sizes: BTreeMap::new(),
         }
     }
@@ -101,33 +110,43 @@ impl Default for VolumeFacts {
 pub struct StorageClass {
     pub name: String,
     /// `allowVolumeExpansion`.
-    pub expands: bool,
+    #[serde(rename = "expands")]
+    pub allows_expansion: bool,
 }
 
 /// The contents of a data directory without a running server, as far as its files show them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Holds {
+pub enum StoredData {
     /// No file at all.
-    Nothing,
-    /// The position at the graceful shutdown of a Galera member. `alone`: as [`Disk::was_alone`].
-    At { uuid: Uuid, seqno: u64, alone: bool },
-    /// The positions at the graceful shutdown of a server without Galera, by the names of its binary logs.
-    Logged(BTreeMap<String, GtidState>),
-    /// Why the position is unknown.
+    Empty,
+    /// The position at which a Galera member shut down gracefully. For `was_sole_member`, see
+    /// [`Disk::was_sole_member`].
+    GaleraShutdown {
+        uuid: Uuid,
+        seqno: u64,
+        was_sole_member: bool,
+    },
+    /// The positions at the graceful shutdown of a server without Galera, by the names of its
+    /// binary logs.
+    BinlogShutdown(BTreeMap<String, GtidState>),
+    /// The position is unknown; the text is the reason.
     Unknown(String),
 }
 
-impl Holds {
-    /// Reads the files of a server that does not run. A seqno counts only without `gvwstate.dat` (safety A3).
+impl StoredData {
+    /// Interprets the files of a server that is not running. A seqno counts only if there is no
+    /// `gvwstate.dat` (safety A3).
     #[must_use]
-    pub fn at_rest(files: &Disk) -> Self {
-        if files.empty {
-            return Self::Nothing;
+    pub fn from_stopped_server(files: &Disk) -> Self {
+        if files.is_empty {
+            return Self::Empty;
         }
+
         let unknown = |why: &str| Self::Unknown(why.to_owned());
-        if files.process != ServerProcess::None {
+        if files.process != ServerProcess::NotRunning {
             return unknown("a server runs on it");
         }
+
         match &files.grastate {
             StateFile::Parsed(state) if state.uuid.is_nil() => {
                 unknown("its grastate.dat has a zero UUID, so its data cannot be compared")
@@ -136,10 +155,10 @@ impl Holds {
                 unknown("its server did not stop cleanly: gvwstate.dat is still there")
             }
             StateFile::Parsed(state) => match state.seqno {
-                Some(seqno) => Self::At {
+                Some(seqno) => Self::GaleraShutdown {
                     uuid: state.uuid,
                     seqno,
-                    alone: files.was_alone(),
+                    was_sole_member: files.was_sole_member(),
                 },
                 None => unknown("its server did not stop cleanly: grastate.dat says seqno -1"),
             },
@@ -147,23 +166,23 @@ impl Holds {
             StateFile::Malformed { problem, .. } => {
                 Self::Unknown(format!("its grastate.dat is unreadable: {problem}"))
             }
-            StateFile::Absent if files.logs_in_innodb => unknown(
+            StateFile::Absent if files.has_innodb_binlog => unknown(
                 "its binary log is stored in InnoDB, and no file of a stopped server shows where that ends",
             ),
-            StateFile::Absent if files.logged.is_empty() => unknown(
+            StateFile::Absent if files.binlog_states.is_empty() => unknown(
                 "it has no grastate.dat, and no binary log that was closed: its server did not stop cleanly, or logs elsewhere",
             ),
-            StateFile::Absent => Self::Logged(files.logged.clone()),
+            StateFile::Absent => Self::BinlogShutdown(files.binlog_states.clone()),
         }
     }
 }
 
-impl fmt::Display for Holds {
+impl fmt::Display for StoredData {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Nothing => f.write_str("empty"),
-            Self::At { uuid, seqno, .. } => write!(f, "{uuid}:{seqno}"),
-            Self::Logged(logs) => {
+            Self::Empty => f.write_str("empty"),
+            Self::GaleraShutdown { uuid, seqno, .. } => write!(f, "{uuid}:{seqno}"),
+            Self::BinlogShutdown(logs) => {
                 let logs: Vec<String> = logs.values().map(ToString::to_string).collect();
                 f.write_str(&logs.join("; "))
             }

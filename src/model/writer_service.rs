@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::kubernetes::{POD_INDEX, POD_NAME, Service};
+use super::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, Service};
 use super::names::Ordinal;
 use super::snapshot::Snapshot;
 
-/// Words in a name or selector that mean the writable server.
+/// Words in a Service's name or selector that indicate the writable server.
 const WRITER_WORDS: [&str; 7] = [
     "primary", "master", "leader", "writer", "write", "writes", "rw",
 ];
@@ -14,52 +14,54 @@ const WRITER_WORDS: [&str; 7] = [
 /// The Services that are meant for the primary: by a word in their name or selector, or because
 /// all Services that select a single pod, except those for readers, select the same one.
 #[must_use]
-pub fn writer_services(seen: &Snapshot) -> Vec<&Service> {
+pub fn writer_services(snapshot: &Snapshot) -> Vec<&Service> {
     let services = || {
-        let all = seen.objects.services.known().into_iter().flatten();
-        all.filter(|service| !service.headless)
+        let all = snapshot.objects.services.known().into_iter().flatten();
+        all.filter(|service| !service.is_headless)
     };
-    let is_route = |service: &Service| is_pinned(service) && !service.is_for_readers();
+    let is_write_route = |service: &Service| selects_one_pod(service) && !service.is_for_readers();
     let routed_pods: BTreeSet<Ordinal> = services()
-        .filter(|service| is_route(service))
-        .filter_map(|service| selected_pod(seen, service))
+        .filter(|service| is_write_route(service))
+        .filter_map(|service| selected_pod(snapshot, service))
         .collect();
 
     services()
         .filter(|service| {
-            (is_route(service) && routed_pods.len() <= 1) || has_writer_word(seen, service)
+            (is_write_route(service) && routed_pods.len() <= 1)
+                || has_writer_word(snapshot, service)
         })
         .collect()
 }
 
 /// The only pod of the StatefulSet that a Service selects, whether it is Ready or not.
 #[must_use]
-pub fn selected_pod(seen: &Snapshot, service: &Service) -> Option<Ordinal> {
+pub fn selected_pod(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
     // The selector comes first: EndpointSlices follow it with a delay.
-    if let Some(pod) = service.selector.get(POD_NAME) {
-        return Ordinal::of_pod(&seen.target.name, pod);
+    if let Some(pod) = service.selector.get(POD_NAME_LABEL) {
+        return Ordinal::from_pod_name(&snapshot.target.name, pod);
     }
-    if let Some(index) = service.selector.get(POD_INDEX) {
+    if let Some(index) = service.selector.get(POD_INDEX_LABEL) {
         return index.parse().ok().map(Ordinal);
     }
 
-    let slices = seen.objects.endpoint_slices.known().ok()?;
+    let slices = snapshot.objects.endpoint_slices.known().ok()?;
     let pods: BTreeSet<&String> = slices
         .iter()
         .filter(|slice| slice.service == service.name)
         .flat_map(|slice| slice.endpoints.keys())
         .collect();
     let only = pods.first().filter(|_| pods.len() == 1)?;
-    Ordinal::of_pod(&seen.target.name, only)
+    Ordinal::from_pod_name(&snapshot.target.name, only)
 }
 
-fn is_pinned(service: &Service) -> bool {
-    service.selector.contains_key(POD_NAME) || service.selector.contains_key(POD_INDEX)
+fn selects_one_pod(service: &Service) -> bool {
+    service.selector.contains_key(POD_NAME_LABEL) || service.selector.contains_key(POD_INDEX_LABEL)
 }
 
-/// A word in the name of the StatefulSet itself does not count.
-fn has_writer_word(seen: &Snapshot, service: &Service) -> bool {
-    let own_words: BTreeSet<&str> = seen.target.name.split(['-', '.', '_']).collect();
+/// Whether the Service's name or selector contains one of `WRITER_WORDS`. Words in the
+/// StatefulSet's own name do not count.
+fn has_writer_word(snapshot: &Snapshot, service: &Service) -> bool {
+    let own_words: BTreeSet<&str> = snapshot.target.name.split(['-', '.', '_']).collect();
     std::iter::once(&service.name)
         .chain(service.selector.values())
         .flat_map(|text| text.split(['-', '.', '_']))

@@ -12,7 +12,7 @@ use super::position::{parse_seqno, parse_uuid};
 pub enum ClusterStatus {
     Primary,
     NonPrimary,
-    /// If the process still runs, this server will never rejoin by itself.
+    /// The server is in no group. If its process still runs, it will never rejoin by itself.
     Disconnected,
     Other(String),
 }
@@ -31,7 +31,7 @@ pub enum LocalState {
     Other(String),
 }
 
-/// One server's view. Counters are since the server's start.
+/// The Galera status variables of one server. Counters run from the server's start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WsrepStatus {
@@ -39,28 +39,35 @@ pub struct WsrepStatus {
     pub local_state: LocalState,
     /// The name that the server gives to the state (`wsrep_local_state_comment`), for display.
     pub state_comment: String,
-    pub ready: bool,
-    pub connected: bool,
-    /// Members of the view, including arbitrators and joiners. The server caches this value: in a cluster with a zero UUID it is wrong.
+    #[serde(rename = "ready")]
+    pub is_ready: bool,
+    #[serde(rename = "connected")]
+    pub is_connected: bool,
+    /// The number of members in the view, including arbitrators and joiners. The server caches this
+    /// value, and it is wrong in a cluster with a zero UUID.
     pub cluster_size: u32,
     pub cluster_weight: Option<u32>,
     /// Live list of client addresses; an empty element is an arbitrator (garbd).
     pub incoming_addresses: Vec<String>,
-    /// `None` outside a Primary view.
+    /// The view number (`wsrep_cluster_conf_id`). `None` outside a Primary view.
     pub conf_id: Option<u64>,
-    /// An empty value from the server is read as nil.
+    /// `wsrep_cluster_state_uuid`. An empty value from the server is read as the nil UUID.
     pub cluster_state_uuid: Uuid,
     pub local_state_uuid: Uuid,
-    /// `None`: -1, no position.
+    /// The seqno of the last committed write set. `None` if the server has no position (-1).
     pub last_committed: Option<u64>,
-    /// This incarnation of the server in the group; another one after every restart. Absent without a group.
+    /// The server's id in the group, which changes with every restart. Absent if the server is in
+    /// no group.
     pub gcomm_uuid: Option<Uuid>,
-    /// `OPERATIONAL`, or what is being negotiated now. Absent without a group.
+    /// `wsrep_evs_state`: `OPERATIONAL`, or the phase of a membership change. Absent if the server
+    /// is in no group.
     pub evs_state: Option<String>,
     pub recv_queue: u64,
-    /// Threads that apply write sets: each may have one in hand that is neither in the queue nor committed.
+    /// The number of threads that apply write sets. Each may hold a write set that is neither in
+    /// the queue nor committed.
     #[serde(default)]
-    pub appliers: Option<u64>,
+    #[serde(rename = "appliers")]
+    pub applier_threads: Option<u64>,
     pub recv_queue_avg: f64,
     pub send_queue: u64,
     pub flow_control: FlowControl,
@@ -73,13 +80,16 @@ pub struct WsrepStatus {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FlowControl {
-    /// Nanoseconds paused since start; a rate needs two samples.
+    /// Nanoseconds paused by flow control since the server's start. A rate needs two samples.
     pub paused_ns: u64,
-    /// Fraction paused since the last `FLUSH STATUS`.
+    /// The fraction of time paused by flow control since the last `FLUSH STATUS`.
     pub paused_fraction: f64,
-    pub sent: u64,
-    pub received: u64,
-    pub active: bool,
+    #[serde(rename = "sent")]
+    pub pauses_sent: u64,
+    #[serde(rename = "received")]
+    pub pauses_received: u64,
+    #[serde(rename = "active")]
+    pub is_active: bool,
 }
 
 /// One row of `mysql.wsrep_cluster_members`.
@@ -98,33 +108,37 @@ impl WsrepStatus {
         self.cluster_status == ClusterStatus::Primary
     }
 
-    /// Whether it has every transaction of a primary component, except for those in its receive queue.
+    /// Whether the server has every transaction of a primary component, except those in its receive
+    /// queue.
     #[must_use]
     pub fn is_synced(&self) -> bool {
         self.is_primary() && self.local_state == LocalState::Synced
     }
 
-    /// Whether it is Synced and accepts statements. A member that is not ready rejects each of them with error 1047.
+    /// Whether the server is Synced and accepts statements. A member that is not ready rejects
+    /// every statement with error 1047.
     #[must_use]
-    pub fn serves(&self) -> bool {
-        self.is_synced() && self.ready && self.connected
+    pub fn is_serving(&self) -> bool {
+        self.is_synced() && self.is_ready && self.is_connected
     }
 
-    /// Reads `SHOW GLOBAL STATUS LIKE 'wsrep%'` as names in lower case and values. What 26.4 leaves out on a server without a
-    /// group may be missing, nothing else.
+    /// Parses the result of `SHOW GLOBAL STATUS LIKE 'wsrep%'`, given as lower-case names and
+    /// values. Only the variables that Galera 26.4 omits on a server without a group may be
+    /// missing.
     ///
     /// # Errors
-    /// The variable that is missing or unreadable, as one sentence.
+    /// A sentence that names the missing or unreadable variable.
     pub fn from_variables(variables: &BTreeMap<String, String>) -> Result<Self, String> {
-        let read = Variables(variables);
+        let reader = StatusVariables(variables);
+
         Ok(Self {
-            cluster_status: match read.text("wsrep_cluster_status")? {
+            cluster_status: match reader.text("wsrep_cluster_status")? {
                 "Primary" => ClusterStatus::Primary,
                 "non-Primary" => ClusterStatus::NonPrimary,
                 "Disconnected" => ClusterStatus::Disconnected,
                 other => ClusterStatus::Other(other.to_owned()),
             },
-            local_state: match read.text("wsrep_local_state")? {
+            local_state: match reader.text("wsrep_local_state")? {
                 "0" => LocalState::Initialized,
                 "1" => LocalState::Joining,
                 "2" => LocalState::DonorDesynced,
@@ -133,45 +147,45 @@ impl WsrepStatus {
                 "5" => LocalState::Inconsistent,
                 other => LocalState::Other(other.to_owned()),
             },
-            state_comment: read.text("wsrep_local_state_comment")?.to_owned(),
-            ready: read.switch("wsrep_ready")?,
-            connected: read.switch("wsrep_connected")?,
-            cluster_size: read.number("wsrep_cluster_size")?,
-            cluster_weight: read.optional("wsrep_cluster_weight")?,
-            incoming_addresses: addresses(read.text("wsrep_incoming_addresses")?),
-            conf_id: read.seqno("wsrep_cluster_conf_id")?,
-            cluster_state_uuid: read.uuid("wsrep_cluster_state_uuid")?,
-            local_state_uuid: read.uuid("wsrep_local_state_uuid")?,
-            last_committed: read.seqno("wsrep_last_committed")?,
+            state_comment: reader.text("wsrep_local_state_comment")?.to_owned(),
+            is_ready: reader.boolean("wsrep_ready")?,
+            is_connected: reader.boolean("wsrep_connected")?,
+            cluster_size: reader.number("wsrep_cluster_size")?,
+            cluster_weight: reader.optional_number("wsrep_cluster_weight")?,
+            incoming_addresses: parse_incoming_addresses(reader.text("wsrep_incoming_addresses")?),
+            conf_id: reader.seqno("wsrep_cluster_conf_id")?,
+            cluster_state_uuid: reader.uuid("wsrep_cluster_state_uuid")?,
+            local_state_uuid: reader.uuid("wsrep_local_state_uuid")?,
+            last_committed: reader.seqno("wsrep_last_committed")?,
             gcomm_uuid: match variables.get("wsrep_gcomm_uuid").map(String::as_str) {
                 None | Some("") => None,
-                Some(_) => Some(read.uuid("wsrep_gcomm_uuid")?),
+                Some(_) => Some(reader.uuid("wsrep_gcomm_uuid")?),
             },
             evs_state: variables
                 .get("wsrep_evs_state")
                 .filter(|state| !state.is_empty())
                 .cloned(),
-            recv_queue: read.number("wsrep_local_recv_queue")?,
-            appliers: read.optional("wsrep_applier_thread_count")?,
-            recv_queue_avg: read.number("wsrep_local_recv_queue_avg")?,
-            send_queue: read.number("wsrep_local_send_queue")?,
+            recv_queue: reader.number("wsrep_local_recv_queue")?,
+            applier_threads: reader.optional_number("wsrep_applier_thread_count")?,
+            recv_queue_avg: reader.number("wsrep_local_recv_queue_avg")?,
+            send_queue: reader.number("wsrep_local_send_queue")?,
             flow_control: FlowControl {
-                paused_ns: read.number("wsrep_flow_control_paused_ns")?,
-                paused_fraction: read.number("wsrep_flow_control_paused")?,
-                sent: read.number("wsrep_flow_control_sent")?,
-                received: read.number("wsrep_flow_control_recv")?,
-                active: read.switch("wsrep_flow_control_active")?,
+                paused_ns: reader.number("wsrep_flow_control_paused_ns")?,
+                paused_fraction: reader.number("wsrep_flow_control_paused")?,
+                pauses_sent: reader.number("wsrep_flow_control_sent")?,
+                pauses_received: reader.number("wsrep_flow_control_recv")?,
+                is_active: reader.boolean("wsrep_flow_control_active")?,
             },
-            cached_downto: read.seqno("wsrep_local_cached_downto")?,
-            desync_count: read.optional("wsrep_desync_count")?,
-            provider_version: read.text("wsrep_provider_version")?.to_owned(),
+            cached_downto: reader.seqno("wsrep_local_cached_downto")?,
+            desync_count: reader.optional_number("wsrep_desync_count")?,
+            provider_version: reader.text("wsrep_provider_version")?.to_owned(),
         })
     }
 }
 
 /// Reads `wsrep_provider_options`: `a = b; c = d; `.
 #[must_use]
-pub fn parse_options(text: &str) -> BTreeMap<String, String> {
+pub fn parse_provider_options(text: &str) -> BTreeMap<String, String> {
     let pair = |option: &str| {
         option
             .split_once('=')
@@ -180,8 +194,9 @@ pub fn parse_options(text: &str) -> BTreeMap<String, String> {
     text.split(';').filter_map(pair).collect()
 }
 
-/// `a:3306,b:3306,` has three elements, the last that of an arbitrator; nothing at all has none.
-fn addresses(text: &str) -> Vec<String> {
+/// Splits `wsrep_incoming_addresses`. `a:3306,b:3306,` has three elements, the last of which is an
+/// arbitrator; the empty text has none.
+fn parse_incoming_addresses(text: &str) -> Vec<String> {
     if text.is_empty() {
         Vec::new()
     } else {
@@ -191,9 +206,9 @@ fn addresses(text: &str) -> Vec<String> {
     }
 }
 
-struct Variables<'a>(&'a BTreeMap<String, String>);
+struct StatusVariables<'a>(&'a BTreeMap<String, String>);
 
-impl Variables<'_> {
+impl StatusVariables<'_> {
     fn text(&self, name: &str) -> Result<&str, String> {
         self.0
             .get(name)
@@ -207,7 +222,7 @@ impl Variables<'_> {
             .map_err(|_| format!("{name} is `{text}`, not a number"))
     }
 
-    fn optional<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>, String> {
+    fn optional_number<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>, String> {
         if self.0.contains_key(name) {
             self.number(name).map(Some)
         } else {
@@ -215,7 +230,7 @@ impl Variables<'_> {
         }
     }
 
-    fn switch(&self, name: &str) -> Result<bool, String> {
+    fn boolean(&self, name: &str) -> Result<bool, String> {
         match self.text(name)? {
             "ON" | "true" | "1" => Ok(true),
             "OFF" | "false" | "0" => Ok(false),
@@ -236,206 +251,4 @@ impl Variables<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use uuid::uuid;
-
-    use super::*;
-    use crate::model::testing::{fixture, fixtures, variables};
-
-    fn status(fixture: &str) -> WsrepStatus {
-        WsrepStatus::from_variables(&variables(fixture)).unwrap()
-    }
-
-    #[test]
-    fn a_healthy_member_reads_completely() {
-        assert_eq!(
-            status(fixture!("galera-10.11/healthy-n1-status.tsv")),
-            WsrepStatus {
-                cluster_status: ClusterStatus::Primary,
-                local_state: LocalState::Synced,
-                state_comment: "Synced".to_owned(),
-                ready: true,
-                connected: true,
-                cluster_size: 3,
-                cluster_weight: Some(3),
-                incoming_addresses: ["127.0.0.11:3306", "127.0.0.12:3306", "127.0.0.13:3306"]
-                    .map(str::to_owned)
-                    .to_vec(),
-                conf_id: Some(3),
-                cluster_state_uuid: uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170"),
-                local_state_uuid: uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170"),
-                last_committed: Some(3),
-                gcomm_uuid: Some(uuid!("2ec756a1-e4f6-11f1-b132-2eafade3384b")),
-                evs_state: Some("OPERATIONAL".to_owned()),
-                recv_queue: 0,
-                appliers: Some(1),
-                recv_queue_avg: 0.2,
-                send_queue: 0,
-                flow_control: FlowControl {
-                    paused_ns: 0,
-                    paused_fraction: 0.0,
-                    sent: 0,
-                    received: 0,
-                    active: false
-                },
-                cached_downto: Some(1),
-                desync_count: Some(0),
-                provider_version: "4.23(rXXXX)".to_owned(),
-            }
-        );
-    }
-
-    #[test]
-    fn every_recorded_state_is_read() {
-        use ClusterStatus::{Disconnected, NonPrimary, Primary};
-        use LocalState::{DonorDesynced, Initialized, Synced};
-        for (fixture, cluster_status, local_state, conf_id, last_committed) in [
-            (
-                fixture!("galera-11.8/healthy-n1-status.tsv"),
-                Primary,
-                Synced,
-                Some(6),
-                Some(20553),
-            ),
-            (
-                fixture!("galera-10.11/desynced-n3-status.tsv"),
-                Primary,
-                DonorDesynced,
-                Some(7),
-                Some(15),
-            ),
-            (
-                fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-status.tsv"),
-                Primary,
-                Synced,
-                Some(0),
-                Some(0),
-            ),
-            (
-                fixture!("galera-10.11/nonprimary-1of3-n2-status.tsv"),
-                NonPrimary,
-                Initialized,
-                None,
-                Some(33),
-            ),
-            (
-                fixture!("galera-10.11/zombie-disconnected-n1-status.tsv"),
-                Disconnected,
-                Initialized,
-                None,
-                Some(6),
-            ),
-            (
-                fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
-                Disconnected,
-                LocalState::Inconsistent,
-                None,
-                None,
-            ),
-        ] {
-            let read = status(fixture);
-            assert_eq!(
-                (read.cluster_status, read.local_state),
-                (cluster_status, local_state)
-            );
-            assert_eq!(
-                (read.conf_id, read.last_committed),
-                (conf_id, last_committed)
-            );
-        }
-    }
-
-    #[test]
-    fn every_recorded_status_is_readable() {
-        for (path, bytes) in fixtures("status.tsv") {
-            let read = WsrepStatus::from_variables(&variables(&String::from_utf8(bytes).unwrap()));
-            assert!(read.is_ok(), "{path}: {read:?}");
-        }
-    }
-
-    #[test]
-    fn an_empty_uuid_is_nil_and_a_server_without_a_group_has_no_gcomm_uuid() {
-        let reformed = status(fixture!(
-            "galera-10.11/e4-pc-recovery-zero-uuid-n1-status.tsv"
-        ));
-        assert!(reformed.cluster_state_uuid.is_nil() && reformed.local_state_uuid.is_nil());
-        let zombie = status(fixture!("galera-10.11/zombie-disconnected-n1-status.tsv"));
-        assert_eq!(
-            (zombie.gcomm_uuid, zombie.evs_state, zombie.cluster_weight),
-            (None, None, None)
-        );
-        assert!(zombie.incoming_addresses.is_empty());
-        let with_arbitrator = status(fixture!("galera-10.11/two-nodes-plus-garbd-n1-status.tsv"));
-        assert_eq!(
-            with_arbitrator.incoming_addresses,
-            ["127.0.0.11:3306", "127.0.0.12:3306", ""]
-        );
-    }
-
-    #[test]
-    fn what_is_missing_or_odd_is_named() {
-        let mut all = variables(fixture!("galera-10.11/healthy-n1-status.tsv"));
-        all.insert("wsrep_cluster_conf_id".to_owned(), "-1".to_owned());
-        all.insert(
-            "wsrep_incoming_addresses".to_owned(),
-            "AUTO,AUTO".to_owned(),
-        );
-        all.insert("wsrep_local_state".to_owned(), "7".to_owned());
-        let read = WsrepStatus::from_variables(&all).unwrap();
-        assert_eq!(
-            (read.conf_id, read.local_state),
-            (None, LocalState::Other("7".to_owned()))
-        );
-        assert_eq!(read.incoming_addresses, ["AUTO", "AUTO"]);
-        for (name, value, problem) in [
-            (
-                "wsrep_ready",
-                Some("MAYBE"),
-                "wsrep_ready is `MAYBE`, neither on nor off",
-            ),
-            (
-                "wsrep_cluster_size",
-                Some("three"),
-                "wsrep_cluster_size is `three`, not a number",
-            ),
-            (
-                "wsrep_cluster_state_uuid",
-                Some("2ec8"),
-                "wsrep_cluster_state_uuid: `2ec8` is no UUID",
-            ),
-            (
-                "wsrep_last_committed",
-                Some("x"),
-                "wsrep_last_committed: `x` is no seqno",
-            ),
-            (
-                "wsrep_cluster_status",
-                None,
-                "the server's status has no wsrep_cluster_status",
-            ),
-        ] {
-            let mut damaged = all.clone();
-            match value {
-                Some(value) => damaged.insert(name.to_owned(), value.to_owned()),
-                None => damaged.remove(name),
-            };
-            assert_eq!(
-                WsrepStatus::from_variables(&damaged),
-                Err(problem.to_owned())
-            );
-        }
-    }
-
-    #[test]
-    fn provider_options_are_read_with_empty_values() {
-        let options = parse_options(
-            &variables(fixture!("galera-10.11/healthy-n1-variables.tsv"))["wsrep_provider_options"],
-        );
-        assert_eq!(options["pc.weight"], "1");
-        assert_eq!(options["gcache.size"], "32M");
-        assert_eq!(options["gmcast.mcast_addr"], "");
-        assert_eq!(options["socket.send_buf_size"], "auto");
-        assert_eq!(options.len(), 72);
-        assert!(parse_options("").is_empty());
-    }
-}
+mod tests;

@@ -2,80 +2,81 @@
 
 use std::time::Duration;
 
-use crate::api::sql::connection::{Connection, LOCKED};
-use crate::api::sql::xml::Value;
-use crate::api::writes::Denied;
+use crate::api::sql::connection::{LOCK_WAIT_TIMEOUT_PREFIX, SqlConnection};
+use crate::api::sql::xml::SqlValue;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::activity::Activity;
 use crate::model::fact::Fact;
 
-use super::depth::within;
+use super::options::fact_within;
 
-/// Transactions that have changed rows, and have been open for 3 s or more. InnoDB reports its times in the time zone of the system.
-const TRANSACTIONS: &str = "SET STATEMENT time_zone = SYSTEM FOR SELECT CONCAT('connection ', ID, ' (', USER, ') for ', \
+/// Lists transactions that have changed rows, and have been open for 3 s or more. InnoDB reports
+/// its times in the time zone of the system.
+const LONG_TRANSACTIONS_QUERY: &str = "SET STATEMENT time_zone = SYSTEM FOR SELECT CONCAT('connection ', ID, ' (', USER, ') for ', \
     TIMESTAMPDIFF(SECOND, trx_started, NOW()), ' s') FROM information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST ON ID = \
     trx_mysql_thread_id WHERE trx_rows_modified > 0 AND trx_started <= NOW() - INTERVAL 3 SECOND ORDER BY trx_started";
-/// `mariadb-dump` reads each table with this statement.
-const DUMPS: &str = "SELECT CONCAT('mariadb-dump in connection ', ID, ' (', USER, ')') FROM information_schema.PROCESSLIST WHERE INFO \
+/// Lists running dumps, by the statement with which `mariadb-dump` reads each table.
+const RUNNING_DUMPS_QUERY: &str = "SELECT CONCAT('mariadb-dump in connection ', ID, ' (', USER, ')') FROM information_schema.PROCESSLIST WHERE INFO \
     LIKE 'SELECT /*!40001 SQL_NO_CACHE */%'";
-const EVENTS: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
-/// `BACKUP STAGE` reports this error after [`LOCKED`].
-const STAGE_FAILED: &str = "4148 ";
+const ENABLED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
+/// How the error starts that `BACKUP STAGE` reports after a lock wait timeout.
+const BACKUP_STAGE_FAILED_PREFIX: &str = "4148 ";
 /// How many of the tables that are in use are tested for a lock.
-const MAX_TABLES: usize = 20;
-/// `SET GLOBAL read_only` waits only for statements that change something. Only the first two words of their text are read: the rest
-/// may contain data.
-const LONG: &str = "SELECT ID, USER, TIME, SUBSTRING_INDEX(LTRIM(INFO), ' ', 2) FROM information_schema.PROCESSLIST WHERE COMMAND IN \
+const MAX_LOCK_TESTS: usize = 20;
+/// Lists long-running statements that change something; `SET GLOBAL read_only` waits only for
+/// those. Only the first two words of their text are read, because the rest may contain data.
+const LONG_WRITES_QUERY: &str = "SELECT ID, USER, TIME, SUBSTRING_INDEX(LTRIM(INFO), ' ', 2) FROM information_schema.PROCESSLIST WHERE COMMAND IN \
     ('Query', 'Execute') AND TIME >= 3 AND ID <> CONNECTION_ID() AND USER NOT IN ('system user', 'event_scheduler') AND \
     UPPER(SUBSTRING_INDEX(LTRIM(INFO), ' ', 1)) NOT IN ('SELECT', '(SELECT', 'WITH', 'SHOW', 'EXPLAIN', 'DESCRIBE', 'CHECKSUM', 'SET', 'DO')";
 
-/// A description of each; empty: there are none.
-///
-/// # Errors
-/// [`Denied`].
-pub async fn long_statements(
-    connection: &mut Connection,
+/// Describes each writing statement that has been running for 3 s or more.
+pub async fn describe_long_statements(
+    connection: &mut SqlConnection,
     pod: &str,
-) -> Result<Vec<String>, Denied> {
-    let rows = connection.tell(LONG).await?;
-    let told = |row: &Vec<Value>| match row.as_slice() {
+) -> Result<Vec<String>, ChangeFailure> {
+    let rows = connection.execute(LONG_WRITES_QUERY).await?;
+    let describe = |row: &Vec<SqlValue>| match row.as_slice() {
         [Some(id), Some(user), Some(time), Some(words)] => Some(format!(
             "connection {id} of {pod} ({user}): `{words} …` has been running for {time} s"
         )),
         _ => None,
     };
-    Ok(rows.iter().filter_map(told).collect())
+    Ok(rows.iter().filter_map(describe).collect())
 }
 
-/// The activity on the server of `pod`.
-pub async fn activity(api: &Api, pod: &PodRef, limit: Duration) -> Fact<Activity> {
+/// Reads what clients are doing on the server of `pod`.
+pub async fn read_activity(api: &Api, pod: &PodRef, limit: Duration) -> Fact<Activity> {
     // Each of two tests for a lock may wait for a second.
     let limit = limit + Duration::from_secs(2);
-    within(limit, async {
-        read(api, pod)
+    fact_within(limit, async {
+        query_activity(api, pod)
             .await
-            .map_or_else(|denied| Fact::Unknown(denied.into()), Fact::Known)
+            .map_or_else(|failure| Fact::Unknown(failure.into()), Fact::Known)
     })
     .await
 }
 
-async fn read(api: &Api, pod: &PodRef) -> Result<Activity, Denied> {
-    let mut connection = Connection::open(api, pod).await?;
-    connection.tell("SET SESSION lock_wait_timeout = 1").await?;
-    let mut blockers = long_statements(&mut connection, &pod.name).await?;
-    if blockers.is_empty() {
-        let locked = locked_table(&mut connection).await?;
-        blockers.extend(locked.map(|table| {
-            format!(
-                "table {table} of {}: a client holds a write lock (LOCK TABLES)",
-                pod.name
-            )
-        }));
+async fn query_activity(api: &Api, pod: &PodRef) -> Result<Activity, ChangeFailure> {
+    let mut connection = SqlConnection::open(api, pod).await?;
+    connection
+        .execute("SET SESSION lock_wait_timeout = 1")
+        .await?;
+
+    let mut read_only_blockers = describe_long_statements(&mut connection, &pod.name).await?;
+    if read_only_blockers.is_empty()
+        && let Some(table) = find_locked_table(&mut connection).await?
+    {
+        read_only_blockers.push(format!(
+            "table {table} of {}: a client holds a write lock (LOCK TABLES)",
+            pod.name
+        ));
     }
-    let mut texts = async |query| {
-        Ok::<Vec<String>, Denied>(
+
+    let mut query_texts = async |query| {
+        Ok::<Vec<String>, ChangeFailure>(
             connection
-                .tell(query)
+                .execute(query)
                 .await?
                 .into_iter()
                 .flatten()
@@ -83,44 +84,53 @@ async fn read(api: &Api, pod: &PodRef) -> Result<Activity, Denied> {
                 .collect(),
         )
     };
-    let (transactions, mut backups) = (texts(TRANSACTIONS).await?, texts(DUMPS).await?);
+    let open_transactions = query_texts(LONG_TRANSACTIONS_QUERY).await?;
+    let mut running_backups = query_texts(RUNNING_DUMPS_QUERY).await?;
+
     // With `event_scheduler=DISABLED`, the query is an error and no event runs.
-    let is_disabled = texts("SELECT @@GLOBAL.event_scheduler").await? == ["DISABLED"];
-    let events = if is_disabled {
+    let is_disabled = query_texts("SELECT @@GLOBAL.event_scheduler").await? == ["DISABLED"];
+    let enabled_events = if is_disabled {
         Vec::new()
     } else {
-        texts(EVENTS).await?
+        query_texts(ENABLED_EVENTS_QUERY).await?
     };
-    // Only one session can be in a backup stage. The first stage blocks no client, and ends with this connection. Some
-    // versions of Galera desync a member for it.
-    let is_galera = texts("SHOW GLOBAL VARIABLES LIKE 'wsrep_on'")
+
+    // Only one session can be in a backup stage. The first stage blocks no client, and ends with
+    // this connection. Some versions of Galera desync a member for it.
+    let is_galera = query_texts("SHOW GLOBAL VARIABLES LIKE 'wsrep_on'")
         .await?
         .contains(&"ON".to_owned());
-    let mut backups_unknown = None;
+    let mut backup_check_error = None;
     if !is_galera {
-        match waits_for_lock(&mut connection, "BACKUP STAGE START").await? {
-            Ok(waits) => backups
-                .extend(waits.then(|| "mariadb-backup or a snapshot (BACKUP STAGE)".to_owned())),
-            Err(error) => backups_unknown = Some(error),
+        match is_blocked_by_lock(&mut connection, "BACKUP STAGE START").await? {
+            Ok(true) => {
+                running_backups.push("mariadb-backup or a snapshot (BACKUP STAGE)".to_owned());
+            }
+            Ok(false) => {}
+            Err(error) => backup_check_error = Some(error),
         }
     }
-    connection.end();
+
+    connection.close();
     Ok(Activity {
-        blockers,
-        transactions,
-        backups,
-        backups_unknown,
-        events,
+        read_only_blockers,
+        open_transactions,
+        running_backups,
+        backup_check_error,
+        enabled_events,
     })
 }
 
-/// The first table that cannot be read because of a lock. Without a plugin, the server has no list of such locks.
-async fn locked_table(connection: &mut Connection) -> Result<Option<String>, Denied> {
+/// The first table that cannot be read because of a lock. Without a plugin, the server has no list
+/// of such locks.
+async fn find_locked_table(
+    connection: &mut SqlConnection,
+) -> Result<Option<String>, ChangeFailure> {
     for row in connection
-        .tell("SHOW OPEN TABLES WHERE In_use > 0")
+        .execute("SHOW OPEN TABLES WHERE In_use > 0")
         .await?
         .iter()
-        .take(MAX_TABLES)
+        .take(MAX_LOCK_TESTS)
     {
         let [Some(database), Some(table), ..] = &row[..] else {
             continue;
@@ -128,26 +138,30 @@ async fn locked_table(connection: &mut Connection) -> Result<Option<String>, Den
         let name = [database, table]
             .map(|part| format!("`{}`", part.replace('`', "``")))
             .join(".");
-        if waits_for_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await? == Ok(true) {
+        if is_blocked_by_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await?
+            == Ok(true)
+        {
             return Ok(Some(name));
         }
     }
     Ok(None)
 }
 
-/// The inner error is any other one of the server, such as a missing privilege.
-async fn waits_for_lock(
-    connection: &mut Connection,
+/// Runs a statement, and returns whether it timed out waiting for a lock. The inner error is any
+/// other error of the server, such as a missing privilege.
+async fn is_blocked_by_lock(
+    connection: &mut SqlConnection,
     statement: &str,
-) -> Result<Result<bool, String>, Denied> {
-    match connection.tell(statement).await {
+) -> Result<Result<bool, String>, ChangeFailure> {
+    match connection.execute(statement).await {
         Ok(_) => Ok(Ok(false)),
-        Err(Denied::Refused(error))
-            if error.starts_with(LOCKED) || error.starts_with(STAGE_FAILED) =>
+        Err(ChangeFailure::Rejected(error))
+            if error.starts_with(LOCK_WAIT_TIMEOUT_PREFIX)
+                || error.starts_with(BACKUP_STAGE_FAILED_PREFIX) =>
         {
             Ok(Ok(true))
         }
-        Err(Denied::Refused(error)) => Ok(Err(error)),
-        Err(denied) => Err(denied),
+        Err(ChangeFailure::Rejected(error)) => Ok(Err(error)),
+        Err(failure) => Err(failure),
     }
 }

@@ -1,4 +1,4 @@
-//! Builds snapshots from the objects of one namespace or of all. No server was queried yet.
+//! Builds snapshots from Kubernetes objects, before any server is queried.
 
 use std::collections::BTreeMap;
 
@@ -8,44 +8,50 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Pod, StatefulSet};
 use crate::model::manager::Manager;
 use crate::model::names::{Ordinal, Target};
-use crate::model::snapshot::{Member, Objects, Snapshot};
+use crate::model::snapshot::{ClusterObjects, Member, Snapshot};
 
-/// The snapshot of one StatefulSet from its own pods. Servers and files of members whose database container runs are `NotAsked`; for the
-/// others, the reason why they cannot be checked is known.
+/// Builds the snapshot of one StatefulSet from its pods. The server and files of a member are
+/// `NotAsked` if its database container runs, and otherwise unknown for the reason why it does not.
 #[must_use]
-pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot {
+pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
     let mut by_ordinal: BTreeMap<Ordinal, Pod> = pods
         .into_iter()
-        .filter_map(|pod| Some((Ordinal::of_pod(&set.name, &pod.name)?, pod)))
+        .filter_map(|pod| Some((Ordinal::from_pod_name(&set.name, &pod.name)?, pod)))
         .collect();
     let ordinals: Vec<Ordinal> = set
-        .wanted()
+        .desired_ordinals()
         .chain(
             by_ordinal
                 .keys()
                 .copied()
-                .filter(|ordinal| !set.wants(*ordinal)),
+                .filter(|ordinal| !set.includes_ordinal(*ordinal)),
         )
         .collect();
     let members = ordinals
         .into_iter()
-        .map(|ordinal| (ordinal, member(&set, ordinal, by_ordinal.remove(&ordinal))))
+        .map(|ordinal| {
+            (
+                ordinal,
+                initial_member(&set, ordinal, by_ordinal.remove(&ordinal)),
+            )
+        })
         .collect();
+
     let target = Target {
         namespace: set.namespace.clone(),
         name: set.name.clone(),
     };
     Snapshot {
-        taken,
+        taken_at,
         target,
-        objects: Objects {
+        objects: ClusterObjects {
             claims: Fact::Unknown(Why::NotAsked),
             services: Fact::Unknown(Why::NotAsked),
             endpoint_slices: Fact::Unknown(Why::NotAsked),
             nodes: Fact::Unknown(Why::NotAsked),
             events: Fact::Unknown(Why::NotAsked),
-            manager: Manager::of(&set, Fact::Unknown(Why::NotAsked)),
-            undertaking: Fact::Unknown(Why::NotAsked),
+            manager: Manager::detect(&set, Fact::Unknown(Why::NotAsked)),
+            journal_summary: Fact::Unknown(Why::NotAsked),
             recorded_primary: None,
             scheduled_backup: None,
             stateful_set: set,
@@ -54,14 +60,14 @@ pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot 
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
         storage: Box::default(),
-        outside: Box::default(),
+        outside_members: Box::default(),
     }
 }
 
-pub(super) fn member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Pod>) -> Member {
+pub(super) fn initial_member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Pod>) -> Member {
     let why = match &pod {
-        None => Why::NotRunning(format!("there is no pod {}", ordinal.pod(&set.name))),
-        Some(pod) => not_running(set, pod).map_or(Why::NotAsked, Why::NotRunning),
+        None => Why::NotRunning(format!("there is no pod {}", ordinal.pod_name(&set.name))),
+        Some(pod) => reason_not_running(set, pod).map_or(Why::NotAsked, Why::NotRunning),
     };
     Member {
         pod,
@@ -70,16 +76,17 @@ pub(super) fn member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Pod>) -> M
     }
 }
 
-/// Why the database container of a pod cannot be checked. `None`: it runs.
-fn not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
+/// Why the database container of a pod cannot be checked; `None` if it runs.
+fn reason_not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
     if pod.node.is_none() {
         let why = pod
-            .unscheduled
+            .unscheduled_reason
             .as_deref()
             .unwrap_or("the scheduler has not chosen a node yet");
         return Some(format!("the pod is not on any node: {why}"));
     }
-    let name = &set.layout.container;
+
+    let name = &set.layout.server_container;
     if let Some(init) = pod.blocking_init_container(name) {
         return Some(init.describe_as_init());
     }
@@ -90,6 +97,7 @@ fn not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
     else {
         return Some(format!("the node has not reported container {name} yet"));
     };
+
     match &container.state {
         ContainerState::Running { .. } => None,
         ContainerState::Waiting { reason, message } if message.is_empty() => {

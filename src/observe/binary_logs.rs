@@ -2,89 +2,110 @@
 
 use futures::future::join_all;
 
-use crate::api::sql::connection::{Connection, PLAIN};
-use crate::api::writes::Denied;
+use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::binary_log::LogStart;
+use crate::model::binary_log::BinlogStart;
 use crate::model::fact::Fact;
 use crate::model::gtid::GtidList;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::sql::literal;
+use crate::model::sql::quote_string;
 
-use super::depth::{Depth, within};
+use super::options::{ObserveOptions, fact_within};
 
-/// The first transaction of a file follows its description, a mark of encryption, the list of earlier GTIDs, and checkpoints.
-const FIRST_EVENTS: usize = 8;
+/// How many events are read to find the first transaction of a file. It follows the format
+/// description, a mark of encryption, the list of earlier GTIDs, and checkpoints.
+const EVENTS_TO_READ: usize = 8;
 
 /// Adds the start of the binary log to each server that responds, has one, and does not run Galera.
-pub async fn binary_logs(api: &Api, seen: &mut Snapshot, depth: Depth) {
-    read_starts(api, seen, depth, |server| server.galera.is_none()).await;
+pub async fn add_binlog_starts(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+    add_binlog_starts_where(api, snapshot, depth, |server| server.galera.is_none()).await;
 }
 
-/// The same, also for Galera members.
-pub async fn every_binary_log(api: &Api, seen: &mut Snapshot, depth: Depth) {
-    read_starts(api, seen, depth, |_| true).await;
+/// Like [`add_binlog_starts`], but also for Galera members.
+pub async fn add_all_binlog_starts(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+    add_binlog_starts_where(api, snapshot, depth, |_| true).await;
 }
 
-async fn read_starts(api: &Api, seen: &mut Snapshot, depth: Depth, is_wanted: fn(&Server) -> bool) {
-    let set = &seen.objects.stateful_set;
-    let reads = seen.members.iter_mut().map(async |(ordinal, member)| {
+async fn add_binlog_starts_where(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    depth: ObserveOptions,
+    is_wanted: fn(&Server) -> bool,
+) {
+    let set = &snapshot.objects.stateful_set;
+    let reads = snapshot.members.iter_mut().map(async |(ordinal, member)| {
         let Fact::Known(server) = &mut member.server else {
             return;
         };
-        if !server.binlog.enabled || !is_wanted(server) || server.binlog.start.is_some() {
+        if !server.binlog.is_enabled || !is_wanted(server) || server.binlog.start.is_some() {
             return;
         }
-        let (pod, applied) = (PodRef::of(set, *ordinal), server.gtid.applied());
+
+        let pod = PodRef::for_member(set, *ordinal);
+        let applied = server.gtid.applied_position();
         let read = async {
-            start(api, &pod, applied)
+            read_binlog_start(api, &pod, applied)
                 .await
-                .map_or_else(|denied| Fact::Unknown(denied.into()), Fact::Known)
+                .map_or_else(|failure| Fact::Unknown(failure.into()), Fact::Known)
         };
-        server.binlog.start = Some(within(depth.pod_timeout, read).await);
+        server.binlog.start = Some(fact_within(depth.pod_timeout, read).await);
     });
     join_all(reads).await;
 }
 
-/// A log without any transaction begins at `applied`.
-async fn start(api: &Api, pod: &PodRef, applied: GtidList) -> Result<LogStart, Denied> {
-    let mut connection = Connection::reading(api, pod).await?;
-    connection.tell(PLAIN).await?;
+/// Reads where the binary log of a server begins. A log without any transaction begins after
+/// `applied`.
+async fn read_binlog_start(
+    api: &Api,
+    pod: &PodRef,
+    applied: GtidList,
+) -> Result<BinlogStart, ChangeFailure> {
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
+    connection.execute(RESET_SQL_MODE).await?;
+
     let mut start = None;
     for file in connection
-        .tell("SHOW BINARY LOGS")
+        .execute("SHOW BINARY LOGS")
         .await?
         .iter()
         .filter_map(|row| row.first()?.as_deref())
     {
         let events = connection
-            .rows(&format!(
-                "SHOW BINLOG EVENTS IN {} LIMIT {FIRST_EVENTS}",
-                literal(file)
+            .query_named_rows(&format!(
+                "SHOW BINLOG EVENTS IN {} LIMIT {EVENTS_TO_READ}",
+                quote_string(file)
             ))
             .await?;
         start = events.iter().find_map(|row| {
-            LogStart::of_event(row.get("Event_type")?.as_ref()?, row.get("Info")?.as_ref()?)
+            BinlogStart::from_event(row.get("Event_type")?.as_ref()?, row.get("Info")?.as_ref()?)
         });
         if start.is_some() {
             break;
         }
     }
-    connection.end();
-    Ok(start.unwrap_or_else(|| LogStart::after(applied.0.into_values())))
+
+    connection.close();
+    Ok(start.unwrap_or_else(|| BinlogStart::after_gtids(applied.0.into_values())))
 }
 
-/// The same, only if it decides whether a server has transactions that a primary lacks.
-pub(super) async fn if_in_doubt(api: &Api, seen: &mut Snapshot, depth: Depth) {
+/// Like [`add_binlog_starts`], but only if that decides whether a server has transactions that a
+/// primary lacks.
+pub(super) async fn add_binlog_starts_if_needed(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    depth: ObserveOptions,
+) {
     let servers = || {
-        seen.members
+        snapshot
+            .members
             .values()
             .filter_map(|member| member.server.known().ok())
     };
     if servers().any(|primary| {
         primary.channels.is_empty() && servers().any(|other| other.needs_log_start(primary))
     }) {
-        binary_logs(api, seen, depth).await;
+        add_binlog_starts(api, snapshot, depth).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The bootstrap pod, which runs the server of an ordinal while the StatefulSet does not.
+//! Observes the bootstrap pod, which runs the server of an ordinal while the StatefulSet does not.
 
 use crate::api::Api;
 use crate::api::objects::get_pod;
@@ -8,52 +8,53 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::assemble;
-use super::depth::Depth;
 use super::logs;
-use super::members::{observe_members, take};
+use super::members::{apply_samples, observe_members};
+use super::options::ObserveOptions;
 
 /// Reads the pod `name`, and adds it as the member `ordinal` if the StatefulSet has no pod there.
-///
-/// # Errors
-/// It cannot be read.
-pub async fn bootstrap_node(
+pub async fn add_bootstrap_node(
     api: &Api,
-    seen: &mut Snapshot,
+    snapshot: &mut Snapshot,
     ordinal: Ordinal,
     name: &str,
-    depth: Depth,
+    depth: ObserveOptions,
 ) -> Result<(), Failure> {
-    if seen
+    if snapshot
         .members
         .get(&ordinal)
         .is_some_and(|member| member.pod.is_some())
     {
         return Ok(());
     }
-    let Some(pod) = get_pod(api, &seen.target.namespace, name).await? else {
+    let Some(pod) = get_pod(api, &snapshot.target.namespace, name).await? else {
         return Ok(());
     };
-    let member = assemble::member(&seen.objects.stateful_set, ordinal, Some(pod));
-    let mut alone = Snapshot {
-        members: [(ordinal, member)].into(),
-        ..seen.clone()
-    };
-    let samples = observe_members(api, &alone, depth, None).await;
-    take(&mut alone, samples);
 
-    let failed_runs = logs::of_failed_runs(api, &alone, depth.pod_timeout, None).await;
-    Box::pin(logs::tell(
+    let member = assemble::initial_member(&snapshot.objects.stateful_set, ordinal, Some(pod));
+    let mut single_member = Snapshot {
+        members: [(ordinal, member)].into(),
+        ..snapshot.clone()
+    };
+    let samples = observe_members(api, &single_member, depth, None).await;
+    apply_samples(&mut single_member, samples);
+
+    let failed_runs =
+        logs::read_failed_run_logs(api, &single_member, depth.pod_timeout, None).await;
+    Box::pin(logs::add_failure_reasons(
         api,
-        &mut alone,
+        &mut single_member,
         failed_runs,
         depth.pod_timeout,
         None,
     ))
     .await;
-    seen.failed_starts.append(&mut alone.failed_starts);
+    snapshot
+        .failed_starts
+        .append(&mut single_member.failed_starts);
 
-    seen.members.append(&mut alone.members);
-    for (_, member) in seen
+    snapshot.members.append(&mut single_member.members);
+    for (_, member) in snapshot
         .members
         .iter_mut()
         .filter(|(known, _)| **known == ordinal)

@@ -1,4 +1,4 @@
-//! Reads from a DER certificate when it expires.
+//! Reads the validity period of an X.509 certificate.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,45 +6,53 @@ use jiff::Timestamp;
 
 use crate::model::disk::Certificate;
 
-/// `PATH`, then the lines between BEGIN CERTIFICATE and END CERTIFICATE. `None`: there is no certificate, or it cannot be parsed.
-pub fn read(text: &str) -> Option<Certificate> {
-    let (path, body) = text.trim_start().split_once('\n')?;
+/// Parses a line with the path of a certificate, followed by the base64 lines of its PEM body.
+/// `None` if there is no certificate, or it cannot be parsed.
+pub fn parse_certificate(text: &str) -> Option<Certificate> {
+    let (path, pem_body) = text.trim_start().split_once('\n')?;
     let der = STANDARD
-        .decode(body.split_whitespace().collect::<String>())
+        .decode(pem_body.split_whitespace().collect::<String>())
         .ok()?;
-    let (starts, ends) = validity(&der)?;
+    let (not_before, not_after) = parse_validity(&der)?;
     Some(Certificate {
         path: path.to_owned(),
-        starts,
-        ends,
+        not_before,
+        not_after,
     })
 }
 
-/// `Certificate { tbsCertificate { [0] version, serialNumber, signature, issuer, validity { notBefore, notAfter } … } … }`
-/// (RFC 5280, 4.1).
-fn validity(der: &[u8]) -> Option<(Timestamp, Timestamp)> {
-    const SEQUENCE: u8 = 0x30;
-    const VERSION: u8 = 0xa0;
-    let inside =
-        |(tag, content, _): (u8, &'_ [u8], &'_ [u8])| (tag == SEQUENCE).then_some(content.to_vec());
-    let certificate = inside(element(der)?)?;
-    let signed = inside(element(&certificate)?)?;
+/// Extracts `notBefore` and `notAfter` from a DER certificate (RFC 5280, 4.1): `Certificate {
+/// tbsCertificate { [0] version, serialNumber, signature, issuer, validity { notBefore, notAfter }
+/// … } … }`
+fn parse_validity(der: &[u8]) -> Option<(Timestamp, Timestamp)> {
+    const SEQUENCE_TAG: u8 = 0x30;
+    const VERSION_TAG: u8 = 0xa0;
+    let sequence_content = |(tag, content, _): (u8, &'_ [u8], &'_ [u8])| {
+        (tag == SEQUENCE_TAG).then_some(content.to_vec())
+    };
+    let certificate = sequence_content(split_der_element(der)?)?;
+    let signed = sequence_content(split_der_element(&certificate)?)?;
+
     let mut rest = &signed[..];
-    let (tag, _, after) = element(rest)?;
-    if tag == VERSION {
+    let (tag, _, after) = split_der_element(rest)?;
+    if tag == VERSION_TAG {
         rest = after;
     }
     for _ in ["serialNumber", "signature", "issuer"] {
-        rest = element(rest)?.2;
+        rest = split_der_element(rest)?.2;
     }
-    let validity = inside(element(rest)?)?;
-    let (first, starts, rest) = element(&validity)?;
-    let (second, ends, _) = element(rest)?;
-    Some((time(first, starts)?, time(second, ends)?))
+
+    let validity = sequence_content(split_der_element(rest)?)?;
+    let (start_tag, starts, rest) = split_der_element(&validity)?;
+    let (end_tag, ends, _) = split_der_element(rest)?;
+    Some((
+        parse_der_time(start_tag, starts)?,
+        parse_der_time(end_tag, ends)?,
+    ))
 }
 
-/// Tag and content of the first element, and the bytes after it.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+/// Splits DER bytes into the tag and content of the first element, and the bytes after it.
+fn split_der_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&[tag, length], mut rest) = der.split_first_chunk::<2>()?;
     let mut size = usize::from(length);
     if length & 0x80 != 0 {
@@ -54,17 +62,18 @@ fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
         })?;
         rest = after;
     }
+
     let (content, rest) = rest.split_at_checked(size)?;
     Some((tag, content, rest))
 }
 
-/// `YYMMDDhhmmssZ` (from 1950 on) or `YYYYMMDDhhmmssZ`.
-fn time(tag: u8, text: &[u8]) -> Option<Timestamp> {
-    const UTC_TIME: u8 = 0x17;
-    const GENERALIZED_TIME: u8 = 0x18;
+/// Parses an ASN.1 time: `YYMMDDhhmmssZ` (from 1950 on) or `YYYYMMDDhhmmssZ`.
+fn parse_der_time(tag: u8, text: &[u8]) -> Option<Timestamp> {
+    const UTC_TIME_TAG: u8 = 0x17;
+    const GENERALIZED_TIME_TAG: u8 = 0x18;
     let text = std::str::from_utf8(text).ok()?;
     let text = match tag {
-        UTC_TIME => format!(
+        UTC_TIME_TAG => format!(
             "{}{text}",
             if text.as_bytes().first()? < &b'5' {
                 "20"
@@ -72,9 +81,10 @@ fn time(tag: u8, text: &[u8]) -> Option<Timestamp> {
                 "19"
             }
         ),
-        GENERALIZED_TIME => text.to_owned(),
+        GENERALIZED_TIME_TAG => text.to_owned(),
         _ => return None,
     };
+
     let [year, month, day, hour, minute, second] = [0..4, 4..6, 6..8, 8..10, 10..12, 12..14]
         .map(|digits| text.get(digits).unwrap_or_default());
     format!("{year}-{month}-{day}T{hour}:{minute}:{second}Z")
@@ -83,59 +93,4 @@ fn time(tag: u8, text: &[u8]) -> Option<Timestamp> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn made(from: (i32, u8, u8), to: (i32, u8, u8)) -> String {
-        let mut params = rcgen::CertificateParams::new(vec!["db".to_owned()]).unwrap();
-        params.not_before = rcgen::date_time_ymd(from.0, from.1, from.2);
-        params.not_after = rcgen::date_time_ymd(to.0, to.1, to.2);
-        params
-            .self_signed(&rcgen::KeyPair::generate().unwrap())
-            .unwrap()
-            .pem()
-    }
-
-    fn body(pem: &str) -> String {
-        pem.lines()
-            .filter(|line| !line.starts_with('-'))
-            .collect::<Vec<_>>()
-            .join("\n")
-    }
-
-    #[test]
-    fn both_ways_of_writing_a_time_are_read() {
-        for (to, expected) in [
-            ((2027, 3, 5), "2027-03-05T00:00:00Z"),
-            ((2061, 12, 31), "2061-12-31T00:00:00Z"),
-        ] {
-            let certificate = read(&format!(
-                "/etc/tls/server.pem\n{}\n",
-                body(&made((2026, 1, 2), to))
-            ))
-            .unwrap();
-            assert_eq!(certificate.path, "/etc/tls/server.pem");
-            assert_eq!(certificate.starts.to_string(), "2026-01-02T00:00:00Z");
-            assert_eq!(certificate.ends.to_string(), expected);
-        }
-    }
-
-    #[test]
-    fn what_is_cut_or_something_else_is_no_certificate() {
-        let whole = STANDARD
-            .decode(body(&made((2026, 1, 2), (2027, 3, 5))).replace('\n', ""))
-            .unwrap();
-        for length in 0..whole.len() {
-            assert_eq!(validity(&whole[..length]), None, "cut at {length}");
-        }
-        for text in [
-            "",
-            "\n",
-            "/etc/tls/server.pem\n",
-            "/etc/tls/server.pem\nnot base64!\n",
-            "/x\nAAAA\n",
-        ] {
-            assert_eq!(read(text), None, "{text:?}");
-        }
-    }
-}
+mod tests;

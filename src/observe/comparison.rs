@@ -1,7 +1,8 @@
 //! Compares the rows of servers while clients write.
 //!
-//! Two servers are never read at the same moment. But if a result is the same on the reference before and after the other server was read,
-//! which had applied everything by then, then the other server must have it, too. Only what differs in spite of that is a difference.
+//! Two servers are never read at the same moment. But if a result is the same on the reference
+//! server before and after the other server was read, and that server had applied everything by
+//! then, it must return the same result. Only what differs in spite of that counts as a difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,78 +10,93 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::api::sql::connection::Connection;
-use crate::api::writes::Denied;
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::comparison::{ComparedTable, Difference, DifferenceKind, Sameness};
+use crate::model::comparison::{ComparedTable, DifferenceKind, RowDifference, TableMatch};
 use crate::model::fact::Why;
-use crate::model::table::{Form, KeyColumn, KeyRange, Table, TableColumn, is_large};
+use crate::model::table::{
+    ComparableTable, KeyColumn, KeyRange, LiteralForm, TableColumn, is_large_data_type,
+};
 
-/// How many different rows of a table are named.
-pub const NAMED: usize = 20;
+/// How many differing rows of a table are reported.
+pub const MAX_REPORTED_ROWS: usize = 20;
 /// How often a result that keeps changing is read.
-const TRIES: u32 = 10;
-/// A transaction that waits for the acknowledgement of a replica is visible there first.
-const AGAIN: Duration = Duration::from_millis(300);
-/// How long a server may take to apply what the reference has. In seconds.
-const CATCHES_UP: u32 = 30;
-/// The rows of one query: at first, and at most. They are read within about [`QUICK`].
-const ROWS: (u64, u64) = (1000, 20_000);
-const QUICK: Duration = Duration::from_millis(300);
+const MAX_ATTEMPTS: u32 = 10;
+/// The pause before a difference is read again. A transaction that waits for the acknowledgement of
+/// a replica is visible on the replica first.
+const RECHECK_DELAY: Duration = Duration::from_millis(300);
+/// How long a server may take to apply what the reference server has.
+const CATCH_UP_SECONDS: u32 = 30;
+/// The initial and the maximum number of rows per query. The number adapts so that a query takes
+/// about [`TARGET_QUERY_TIME`].
+const CHUNK_ROWS: (u64, u64) = (1000, 20_000);
+const TARGET_QUERY_TIME: Duration = Duration::from_millis(300);
 /// The time limit for one query. A table without a primary key is read by a single one.
-const LIMIT: Duration = Duration::from_secs(3600);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-const TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND \
+const TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND \
                       TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys') ORDER BY 1, 2";
-const COLUMNS: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE, CHARACTER_SET_NAME FROM information_schema.COLUMNS WHERE \
+const COLUMNS_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE, CHARACTER_SET_NAME FROM information_schema.COLUMNS WHERE \
                        TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys') ORDER BY 1, 2, ORDINAL_POSITION";
-const KEYS: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME FROM information_schema.STATISTICS WHERE INDEX_NAME = 'PRIMARY' AND \
+const PRIMARY_KEYS_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME FROM information_schema.STATISTICS WHERE INDEX_NAME = 'PRIMARY' AND \
                     TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys') ORDER BY 1, 2, SEQ_IN_INDEX";
 
-type Rows = Vec<Vec<Option<String>>>;
+type QueryRows = Vec<Vec<Option<String>>>;
 
-/// Database and table.
-type Name = (String, String);
+/// The names of a database and a table.
+type DatabaseAndTable = (String, String);
 
-/// A server whose rows are read.
-pub struct Reader {
+/// A connection to a server whose rows are compared.
+pub struct ComparisonReader {
     pub pod: String,
-    connection: Connection,
+    connection: SqlConnection,
     is_galera: bool,
-    /// Why it is not read any more: it would be waited for with every table.
-    behind: Option<String>,
+    /// Set once the server has failed to catch up. It is then skipped, because every table would
+    /// wait for it again.
+    lag_error: Option<String>,
 }
 
-impl Reader {
-    /// # Errors
-    /// There is no connection.
-    pub async fn open(api: &Api, pod: &PodRef, is_galera: bool) -> Result<Self, Denied> {
-        let mut connection = Connection::reading(api, pod).await?;
-        connection.tell("SET SESSION time_zone = '+00:00'").await?;
+impl ComparisonReader {
+    /// Opens a read-only connection to the server of `pod`.
+    pub async fn open(api: &Api, pod: &PodRef, is_galera: bool) -> Result<Self, ChangeFailure> {
+        let mut connection = SqlConnection::open_read_only(api, pod).await?;
+        connection
+            .execute("SET SESSION time_zone = '+00:00'")
+            .await?;
         if is_galera {
             // Every query waits until the member has applied what all had committed before.
-            connection.tell("SET SESSION wsrep_sync_wait = 1").await?;
+            connection
+                .execute("SET SESSION wsrep_sync_wait = 1")
+                .await?;
         }
+
         Ok(Self {
             pod: pod.name.clone(),
             connection,
             is_galera,
-            behind: None,
+            lag_error: None,
         })
     }
 
-    async fn rows(&mut self, query: &str) -> Result<Rows, String> {
-        let told = timeout(LIMIT, self.connection.tell(query)).await;
-        let told = told.unwrap_or_else(|_| Err(Denied::Lost(Why::TimedOut(LIMIT).to_string())));
-        told.map_err(|denied| Why::from(denied).to_string())
+    async fn query_rows(&mut self, query: &str) -> Result<QueryRows, String> {
+        let result = timeout(QUERY_TIMEOUT, self.connection.execute(query)).await;
+        let result = result.unwrap_or_else(|_| {
+            Err(ChangeFailure::OutcomeUnknown(
+                Why::TimedOut(QUERY_TIMEOUT).to_string(),
+            ))
+        });
+        result.map_err(|denied| Why::from(denied).to_string())
     }
 
-    /// What a replica must apply to have everything that this server has. `None`: its queries wait by themselves.
-    async fn position(&mut self) -> Result<Option<String>, String> {
+    /// The GTID position that a replica must reach to have everything that this server has. `None`
+    /// for Galera, where each query waits by itself.
+    async fn read_position(&mut self) -> Result<Option<String>, String> {
         if self.is_galera {
             return Ok(None);
         }
-        let rows = self.rows("SELECT @@GLOBAL.gtid_current_pos").await?;
+
+        let rows = self.query_rows("SELECT @@GLOBAL.gtid_current_pos").await?;
         let position = rows
             .into_iter()
             .next()
@@ -94,63 +110,77 @@ impl Reader {
         })
     }
 
-    /// A result that is not older than `position`.
-    async fn rows_at(&mut self, position: Option<&str>, query: &str) -> Result<Rows, String> {
-        if let Some(why) = &self.behind {
+    /// Waits until the server has applied `position`, and then runs the query.
+    async fn query_rows_at(
+        &mut self,
+        position: Option<&str>,
+        query: &str,
+    ) -> Result<QueryRows, String> {
+        if let Some(why) = &self.lag_error {
             return Err(why.clone());
         }
         if let Some(position) = position {
             let waited = self
-                .rows(&format!(
-                    "SELECT MASTER_GTID_WAIT('{position}', {CATCHES_UP})"
+                .query_rows(&format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {CATCH_UP_SECONDS})"
                 ))
                 .await?;
             if waited.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
                 let why = format!(
-                    "{} has not applied {position} within {CATCHES_UP} s",
+                    "{} has not applied {position} within {CATCH_UP_SECONDS} s",
                     self.pod
                 );
-                self.behind = Some(why.clone());
+                self.lag_error = Some(why.clone());
                 return Err(why);
             }
         }
-        self.rows(query).await
+
+        self.query_rows(query).await
     }
 
-    /// The tables of users.
-    ///
-    /// # Errors
-    /// They cannot be listed.
-    pub async fn tables(&mut self) -> Result<Vec<Table>, String> {
-        let (names, all, keys) = (
-            self.rows(TABLES).await?,
-            self.rows(COLUMNS).await?,
-            self.rows(KEYS).await?,
-        );
-        let mut columns: BTreeMap<Name, Vec<(TableColumn, Option<Form>)>> = BTreeMap::new();
-        for row in all {
-            let [Some(database), Some(table), Some(name), Some(kind), set] = fields(row)? else {
-                return Err(UNREADABLE.to_owned());
+    /// Lists the tables outside the system databases, with their columns and primary keys.
+    pub async fn list_tables(&mut self) -> Result<Vec<ComparableTable>, String> {
+        let names = self.query_rows(TABLES_QUERY).await?;
+        let column_rows = self.query_rows(COLUMNS_QUERY).await?;
+        let keys = self.query_rows(PRIMARY_KEYS_QUERY).await?;
+
+        let mut columns: BTreeMap<DatabaseAndTable, Vec<(TableColumn, Option<LiteralForm>)>> =
+            BTreeMap::new();
+        for row in column_rows {
+            let [
+                Some(database),
+                Some(table),
+                Some(name),
+                Some(kind),
+                character_set,
+            ] = row_fields(row)?
+            else {
+                return Err(UNREADABLE_TABLE_LIST.to_owned());
             };
             let column = TableColumn {
                 name,
-                is_large: is_large(&kind),
+                is_large: is_large_data_type(&kind),
             };
-            columns
+            columns.entry((database, table)).or_default().push((
+                column,
+                LiteralForm::from_data_type(&kind, character_set.as_deref()),
+            ));
+        }
+
+        let mut primary_keys: BTreeMap<DatabaseAndTable, Vec<String>> = BTreeMap::new();
+        for row in keys {
+            let [Some(database), Some(table), Some(name)] = row_fields(row)? else {
+                return Err(UNREADABLE_TABLE_LIST.to_owned());
+            };
+            primary_keys
                 .entry((database, table))
                 .or_default()
-                .push((column, Form::of(&kind, set.as_deref())));
+                .push(name);
         }
-        let mut primary: BTreeMap<Name, Vec<String>> = BTreeMap::new();
-        for row in keys {
-            let [Some(database), Some(table), Some(name)] = fields(row)? else {
-                return Err(UNREADABLE.to_owned());
-            };
-            primary.entry((database, table)).or_default().push(name);
-        }
+
         let table = |row: Vec<Option<String>>| {
-            let [Some(database), Some(name)] = fields(row)? else {
-                return Err(UNREADABLE.to_owned());
+            let [Some(database), Some(name)] = row_fields(row)? else {
+                return Err(UNREADABLE_TABLE_LIST.to_owned());
             };
             let id = (database, name);
             let columns = columns.get(&id).cloned().unwrap_or_default();
@@ -161,7 +191,7 @@ impl Reader {
                     .1
                     .clone()
             };
-            let key = primary.get(&id).into_iter().flatten();
+            let key = primary_keys.get(&id).into_iter().flatten();
             let key = key
                 .map(|name| {
                     Some(KeyColumn {
@@ -170,99 +200,113 @@ impl Reader {
                     })
                 })
                 .collect::<Option<Vec<_>>>();
+
             let columns = columns.iter().map(|(column, _)| column.clone()).collect();
-            Ok(Table {
+            Ok(ComparableTable {
                 database: id.0,
                 name: id.1,
                 columns,
-                key: key.unwrap_or_default(),
+                primary_key: key.unwrap_or_default(),
             })
         };
+
         names.into_iter().map(table).collect()
     }
 }
 
-const UNREADABLE: &str = "the list of tables is not readable";
+const UNREADABLE_TABLE_LIST: &str = "the list of tables is not readable";
 
-fn fields<const N: usize>(row: Vec<Option<String>>) -> Result<[Option<String>; N], String> {
-    row.try_into().map_err(|_| UNREADABLE.to_owned())
+fn row_fields<const N: usize>(row: Vec<Option<String>>) -> Result<[Option<String>; N], String> {
+    row.try_into().map_err(|_| UNREADABLE_TABLE_LIST.to_owned())
 }
 
-/// What two servers return for one query.
-enum Settled {
+/// Whether two servers return the same result for one query.
+enum QueryComparison {
     Same,
-    /// Of the reference, and of the other server.
-    Different(Rows, Rows),
+    /// The rows of the reference server, and those of the other server.
+    Different(QueryRows, QueryRows),
 }
 
-/// Compares the result of `query`, until it is certain whether it is the same.
-async fn settle(
-    reference: &mut Reader,
-    other: &mut Reader,
+/// Repeats `query` on both servers until it is certain whether their results are the same.
+async fn compare_until_stable(
+    reference: &mut ComparisonReader,
+    other: &mut ComparisonReader,
     query: &str,
-) -> Result<Settled, String> {
-    let mut seen = None;
-    for _ in 0..TRIES {
-        let first = reference.rows(query).await?;
-        let position = reference.position().await?;
-        let found = other.rows_at(position.as_deref(), query).await?;
+) -> Result<QueryComparison, String> {
+    let mut previous_difference = None;
+    for _ in 0..MAX_ATTEMPTS {
+        let first = reference.query_rows(query).await?;
+        let position = reference.read_position().await?;
+        let found = other.query_rows_at(position.as_deref(), query).await?;
         if found == first {
-            return Ok(Settled::Same);
+            return Ok(QueryComparison::Same);
         }
-        let second = reference.rows(query).await?;
+
+        let second = reference.query_rows(query).await?;
         if found == second {
-            return Ok(Settled::Same);
+            return Ok(QueryComparison::Same);
         }
         if first != second {
             continue;
         }
-        if seen.replace((first.clone(), found.clone())) == Some((first.clone(), found.clone())) {
-            return Ok(Settled::Different(first, found));
+
+        if previous_difference.replace((first.clone(), found.clone()))
+            == Some((first.clone(), found.clone()))
+        {
+            return Ok(QueryComparison::Different(first, found));
         }
-        sleep(AGAIN).await;
+        sleep(RECHECK_DELAY).await;
     }
-    Err(format!("its rows changed during each of {TRIES} attempts"))
+
+    Err(format!(
+        "its rows changed during each of {MAX_ATTEMPTS} attempts"
+    ))
 }
 
-/// Compares one table. `told`: how many rows were read so far.
-pub async fn compare(
-    reference: &mut Reader,
-    others: &mut [Reader],
-    table: &Table,
-    mut told: impl FnMut(u64),
+/// Compares one table on all servers. `report_progress` receives the number of rows of each chunk.
+pub async fn compare_table(
+    reference: &mut ComparisonReader,
+    others: &mut [ComparisonReader],
+    table: &ComparableTable,
+    mut report_progress: impl FnMut(u64),
 ) -> ComparedTable {
-    let mut members: Vec<Sameness> = others.iter().map(|_| Sameness::Same).collect();
-    let (mut rows, mut after, mut size) = (0, None, ROWS.0);
+    let mut members: Vec<TableMatch> = others.iter().map(|_| TableMatch::Same).collect();
+    let mut reference_row_count = 0;
+    let mut after = None;
+    let mut size = CHUNK_ROWS.0;
     loop {
-        let began = Instant::now();
-        let read = part(reference, others, &mut members, table, after.take(), size).await;
+        let started_at = Instant::now();
+        let read = compare_chunk(reference, others, &mut members, table, after.take(), size).await;
         let (count, to) = match read {
             Ok(read) => read,
             Err(why) => {
                 for member in members
                     .iter_mut()
-                    .filter(|member| **member == Sameness::Same)
+                    .filter(|member| **member == TableMatch::Same)
                 {
-                    *member = Sameness::Unknown(why.clone());
+                    *member = TableMatch::Unknown(why.clone());
                 }
                 break;
             }
         };
-        rows += count;
-        told(count);
-        let took = began.elapsed();
+
+        reference_row_count += count;
+        report_progress(count);
+        let elapsed = started_at.elapsed();
         if to.is_none() {
             break;
         }
+
         after = to;
-        size = if took > QUICK {
-            (size / 2).max(ROWS.0 / 10)
+        size = if elapsed > TARGET_QUERY_TIME {
+            (size / 2).max(CHUNK_ROWS.0 / 10)
         } else {
-            (size * 2).min(ROWS.1)
+            (size * 2).min(CHUNK_ROWS.1)
         };
         // Half of the time belongs to the clients.
-        sleep(took).await;
+        sleep(elapsed).await;
     }
+
     let members = others
         .iter()
         .map(|other| other.pod.clone())
@@ -271,89 +315,105 @@ pub async fn compare(
     ComparedTable {
         database: table.database.clone(),
         name: table.name.clone(),
-        rows,
+        reference_row_count,
         members,
     }
 }
 
-/// Compares the rows after one key. Returns how many there are, and the last key; `None`: these were the last rows.
-async fn part(
-    reference: &mut Reader,
-    others: &mut [Reader],
-    members: &mut [Sameness],
-    table: &Table,
+/// Compares the next `size` rows after the key `after`. Returns how many there were, and the last
+/// key; that is `None` at the end of the table.
+async fn compare_chunk(
+    reference: &mut ComparisonReader,
+    others: &mut [ComparisonReader],
+    members: &mut [TableMatch],
+    table: &ComparableTable,
     after: Option<Vec<String>>,
     size: u64,
 ) -> Result<(u64, Option<Vec<String>>), String> {
-    let to = if table.key.is_empty() {
+    let to = if table.primary_key.is_empty() {
         None
     } else {
         reference
-            .rows(&table.border(after.as_ref(), size))
+            .query_rows(&table.boundary_key_query(after.as_ref(), size))
             .await?
             .pop()
     };
     let range = KeyRange {
         after,
-        to: to.and_then(|row| row.into_iter().collect()),
+        up_to: to.and_then(|row| row.into_iter().collect()),
     };
-    let sum = table.sum(&range);
-    let first = reference.rows(&sum).await?;
-    let position = reference.position().await?;
+
+    let checksum_query = table.range_checksum_query(&range);
+    let first = reference.query_rows(&checksum_query).await?;
+    let position = reference.read_position().await?;
     let found = join_all(
         others
             .iter_mut()
-            .map(|other| other.rows_at(position.as_deref(), &sum)),
+            .map(|other| other.query_rows_at(position.as_deref(), &checksum_query)),
     )
     .await;
+
     for ((other, member), found) in others.iter_mut().zip(members.iter_mut()).zip(found) {
         let is_decided = match member {
-            Sameness::Same => false,
-            Sameness::Different(known) => known.len() > NAMED,
-            Sameness::Unknown(_) => true,
+            TableMatch::Same => false,
+            TableMatch::Different(known) => known.len() > MAX_REPORTED_ROWS,
+            TableMatch::Unknown(_) => true,
         };
         if is_decided || found.as_ref() == Ok(&first) {
             continue;
         }
         let compared = match found {
-            Ok(_) => differences(reference, other, table, &range).await,
+            Ok(_) => find_differences(reference, other, table, &range).await,
             Err(why) => Err(why),
         };
         match (compared, &mut *member) {
-            (Ok(more), Sameness::Different(known)) => known.extend(more),
+            (Ok(more), TableMatch::Different(known)) => known.extend(more),
             (Ok(more), _) if more.is_empty() => {}
-            (Ok(more), _) => *member = Sameness::Different(more),
-            (Err(why), Sameness::Same) => *member = Sameness::Unknown(why),
+            (Ok(more), _) => *member = TableMatch::Different(more),
+            (Err(why), TableMatch::Same) => *member = TableMatch::Unknown(why),
             (Err(_), _) => {}
         }
     }
+
     let count = first
         .first()
         .and_then(|row| row.first()?.as_deref()?.parse().ok());
-    Ok((count.ok_or("the number of rows is not readable")?, range.to))
+    Ok((
+        count.ok_or("the number of rows is not readable")?,
+        range.up_to,
+    ))
 }
 
-/// The rows of a range that differ. Those that clients change all the time are compared one by one.
-async fn differences(
-    reference: &mut Reader,
-    other: &mut Reader,
-    table: &Table,
+/// Finds the rows of a range that differ. Each candidate is compared again on its own, because
+/// clients may be changing it.
+async fn find_differences(
+    reference: &mut ComparisonReader,
+    other: &mut ComparisonReader,
+    table: &ComparableTable,
     range: &KeyRange,
-) -> Result<Vec<Difference>, String> {
-    if table.key.is_empty() {
-        return Ok(match settle(reference, other, &table.sum(range)).await? {
-            Settled::Same => Vec::new(),
-            Settled::Different(..) => vec![Difference {
-                key: None,
-                kind: DifferenceKind::OtherValues,
-            }],
-        });
+) -> Result<Vec<RowDifference>, String> {
+    if table.primary_key.is_empty() {
+        return Ok(
+            match compare_until_stable(reference, other, &table.range_checksum_query(range)).await?
+            {
+                QueryComparison::Same => Vec::new(),
+                QueryComparison::Different(..) => vec![RowDifference {
+                    key: None,
+                    kind: DifferenceKind::DifferentValues,
+                }],
+            },
+        );
     }
-    let rows = table.rows(range);
-    let ours: BTreeSet<_> = reference.rows(&rows).await?.into_iter().collect();
-    let position = reference.position().await?;
+
+    let rows_query = table.row_checksums_query(range);
+    let ours: BTreeSet<_> = reference
+        .query_rows(&rows_query)
+        .await?
+        .into_iter()
+        .collect();
+    let position = reference.read_position().await?;
     let theirs: BTreeSet<_> = other
-        .rows_at(position.as_deref(), &rows)
+        .query_rows_at(position.as_deref(), &rows_query)
         .await?
         .into_iter()
         .collect();
@@ -361,24 +421,27 @@ async fn differences(
         .symmetric_difference(&theirs)
         .filter_map(|row| row.iter().skip(1).cloned().collect::<Option<_>>())
         .collect();
+
     let mut found = Vec::new();
     for key in keys {
-        if let Settled::Different(ours, theirs) = settle(reference, other, &table.one(&key)).await?
+        if let QueryComparison::Different(ours, theirs) =
+            compare_until_stable(reference, other, &table.single_row_checksum_query(&key)).await?
         {
             let kind = match (ours.is_empty(), theirs.is_empty()) {
                 (_, true) => DifferenceKind::Missing,
                 (true, _) => DifferenceKind::Extra,
-                _ => DifferenceKind::OtherValues,
+                _ => DifferenceKind::DifferentValues,
             };
-            found.push(Difference {
-                key: Some(table.readable(&key)),
+            found.push(RowDifference {
+                key: Some(table.describe_key(&key)),
                 kind,
             });
         }
         // More of them add no information.
-        if found.len() > NAMED {
+        if found.len() > MAX_REPORTED_ROWS {
             break;
         }
     }
+
     Ok(found)
 }

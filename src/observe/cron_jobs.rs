@@ -1,4 +1,5 @@
-//! CronJobs that back up a cluster. Those of other tools are recognized by their text: a script in a ConfigMap or an image is not read.
+//! CronJobs that back up a cluster. Those of other tools are recognized by their text: a script in
+//! a ConfigMap or an image is not read.
 
 use std::time::Duration;
 
@@ -6,39 +7,43 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::api::Api;
-use crate::api::writes::{Resource, read_all, read_labelled};
-use crate::model::backup::{LastBackup, Method};
+use crate::api::writes::{ResourceKind, read_all_objects, read_labelled_objects};
+use crate::model::backup::{BackupCreationMethod, LastBackup};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
-use crate::model::schedule::{BackupCronJob, CLUSTER_LABEL, LOGS_ANNOTATION, STORAGE_ANNOTATION};
+use crate::model::schedule::{
+    BackupCronJob, CLUSTER_LABEL, COPIES_LOGS_ANNOTATION, STORAGE_ANNOTATION,
+};
 use crate::model::snapshot::Snapshot;
 
-/// Without those of mariadb-operator, which its own objects describe.
-pub async fn backup_cron_jobs(api: &Api, seen: &Snapshot) -> Fact<Vec<BackupCronJob>> {
-    let services = seen
+/// Lists the CronJobs that back up a cluster, except those of mariadb-operator, which its own
+/// objects describe.
+pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<BackupCronJob>> {
+    let services = snapshot
         .objects
         .services
         .known()
         .into_iter()
         .flatten()
         .map(|service| service.name.clone());
-    let pods = seen
+    let pods = snapshot
         .objects
         .stateful_set
-        .wanted()
-        .map(|ordinal| seen.pod_name(ordinal));
+        .desired_ordinals()
+        .map(|ordinal| snapshot.pod_name(ordinal));
     let names: Vec<String> = services
         .chain(pods)
-        .chain([seen.target.name.clone()])
+        .chain([snapshot.target.name.clone()])
         .collect();
-    let found = read_all(api, Resource::CronJobs, &seen.target.namespace)
+
+    let found = read_all_objects(api, ResourceKind::CronJobs, &snapshot.target.namespace)
         .await
         .map_err(Why::from);
     found
         .map(|all| {
             let backs_up_cluster =
                 |object: &&Value| match object["metadata"]["labels"].get(CLUSTER_LABEL) {
-                    Some(cluster) => *cluster == *seen.target.name,
+                    Some(cluster) => *cluster == *snapshot.target.name,
                     None => looks_like_backup_of(object, &names),
                 };
             all.iter()
@@ -51,13 +56,13 @@ pub async fn backup_cron_jobs(api: &Api, seen: &Snapshot) -> Fact<Vec<BackupCron
 
 /// The last success of the CronJobs of `backup schedule`. `None` also if they cannot be read, which
 /// `backup show` reports.
-pub async fn last_scheduled_backup(
+pub async fn read_last_scheduled_backup(
     api: &Api,
     target: &Target,
     limit: Duration,
 ) -> Option<Box<LastBackup>> {
     let selector = format!("{CLUSTER_LABEL}={}", target.name);
-    let found = read_labelled(api, Resource::CronJobs, &target.namespace, &selector);
+    let found = read_labelled_objects(api, ResourceKind::CronJobs, &target.namespace, &selector);
     let found = timeout(limit, found).await.ok()?;
     let cron_jobs = found.ok()?.into_iter().filter_map(|it| parse_cron_job(&it));
 
@@ -65,9 +70,9 @@ pub async fn last_scheduled_backup(
         .filter(|it| !it.copies_logs)
         .filter_map(|cron_job| {
             Some(LastBackup {
-                place: format!("cronjob/{}", cron_job.name),
-                on: None,
-                method: Method::Logical,
+                location: format!("cronjob/{}", cron_job.name),
+                local_host: None,
+                method: BackupCreationMethod::Logical,
                 as_of: cron_job.last_success?,
                 size_bytes: None,
                 description: None,
@@ -80,12 +85,14 @@ fn pod_spec(cron_job: &Value) -> &Value {
     &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
 }
 
-/// `names`: of the cluster, its Services and its pods.
+/// Whether a CronJob of another tool appears to back up the cluster. `names` are those of the
+/// cluster, its Services and its pods.
 fn looks_like_backup_of(object: &Value, names: &[String]) -> bool {
     let pod = pod_spec(object);
     let text = format!("{} {pod}", object["metadata"]["name"]);
     let is_backup = ["backup", "dump"].iter().any(|word| text.contains(word))
         && ["maria", "mysql"].iter().any(|word| text.contains(word));
+
     let containers = ["containers", "initContainers"]
         .iter()
         .flat_map(|field| pod[field].as_array())
@@ -95,13 +102,13 @@ fn looks_like_backup_of(object: &Value, names: &[String]) -> bool {
         .collect();
     let mut words =
         arguments.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
-    let names_it = words.any(|word| {
+    let mentions_cluster = words.any(|word| {
         names
             .iter()
             .any(|name| name == word.trim_start_matches("-h"))
     });
 
-    is_backup && names_it && object["metadata"]["ownerReferences"][0]["kind"] != "Backup"
+    is_backup && mentions_cluster && object["metadata"]["ownerReferences"][0]["kind"] != "Backup"
 }
 
 fn parse_cron_job(object: &Value) -> Option<BackupCronJob> {
@@ -117,12 +124,12 @@ fn parse_cron_job(object: &Value) -> Option<BackupCronJob> {
     Some(BackupCronJob {
         name: object["metadata"]["name"].as_str()?.to_owned(),
         cron: object["spec"]["schedule"].as_str()?.to_owned(),
-        suspended: object["spec"]["suspend"] == true,
-        running: !object["status"]["active"][0].is_null(),
-        created: time("/metadata/creationTimestamp"),
+        is_suspended: object["spec"]["suspend"] == true,
+        is_running: !object["status"]["active"][0].is_null(),
+        created_at: time("/metadata/creationTimestamp"),
         last_scheduled: time("/status/lastScheduleTime"),
         last_success: time("/status/lastSuccessfulTime"),
         storage: storage.or_else(|| claim.map(|claim| format!("pvc/{claim}"))),
-        copies_logs: annotations[LOGS_ANNOTATION] == "true",
+        copies_logs: annotations[COPIES_LOGS_ANNOTATION] == "true",
     })
 }

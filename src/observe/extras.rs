@@ -5,41 +5,44 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use super::depth::{joined, within};
+use super::options::{fact_within, join_fact_task};
 use crate::api::Api;
 use crate::api::objects::{
-    ByNamespace, OwnScope, Scope, get_nodes, is_about, list_claims, list_endpoint_slices,
-    list_events, list_nodes, list_services,
+    ByNamespace, NamespaceScope, OwnedNamespaceScope, get_nodes, is_event_about_set, list_claims,
+    list_endpoint_slices, list_events, list_nodes, list_services,
 };
 use crate::model::fact::Fact;
-use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, POD_NAME, Service, StatefulSet};
+use crate::model::kubernetes::{
+    Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, StatefulSet,
+};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 
-/// Lists that are requested in parallel with the required objects. They never delay the checks of the pods.
-pub struct Extras {
+/// Running requests for the optional objects of a cluster. They are sent in parallel with the
+/// required ones, and never delay the checks of the pods.
+pub struct OptionalObjectRequests {
     claims: JoinHandle<Fact<ByNamespace<Claim>>>,
     services: JoinHandle<Fact<ByNamespace<Service>>>,
     slices: JoinHandle<Fact<ByNamespace<EndpointSlice>>>,
     events: JoinHandle<Fact<ByNamespace<Event>>>,
 }
 
-/// The results of the lists.
-pub struct ListedExtras {
+/// The PVCs, Services, EndpointSlices and events, by namespace.
+pub struct OptionalObjects {
     pub claims: Fact<ByNamespace<Claim>>,
     pub services: Fact<ByNamespace<Service>>,
     pub slices: Fact<ByNamespace<EndpointSlice>>,
     pub events: Fact<ByNamespace<Event>>,
 }
 
-impl Extras {
+impl OptionalObjectRequests {
     /// Sends all requests.
-    pub fn ask(api: &Api, scope: Scope<'_>) -> Self {
-        let scope = OwnScope::from(scope);
+    pub fn spawn(api: &Api, scope: NamespaceScope<'_>) -> Self {
+        let scope = OwnedNamespaceScope::from(scope);
         macro_rules! start {
             ($list:ident) => {{
                 let (api, scope) = (api.clone(), scope.clone());
-                tokio::spawn(async move { $list(&api, scope.get()).await })
+                tokio::spawn(async move { $list(&api, scope.as_scope()).await })
             }};
         }
         Self {
@@ -50,15 +53,15 @@ impl Extras {
         }
     }
 
-    /// Waits for all of them, up to `limit`.
-    pub async fn wait(self, limit: Duration) -> ListedExtras {
+    /// Waits for all lists, up to `limit`.
+    pub async fn wait(self, limit: Duration) -> OptionalObjects {
         let (claims, services, slices, events) = tokio::join!(
-            within(limit, joined(self.claims)),
-            within(limit, joined(self.services)),
-            within(limit, joined(self.slices)),
-            within(limit, joined(self.events)),
+            fact_within(limit, join_fact_task(self.claims)),
+            fact_within(limit, join_fact_task(self.services)),
+            fact_within(limit, join_fact_task(self.slices)),
+            fact_within(limit, join_fact_task(self.events)),
         );
-        ListedExtras {
+        OptionalObjects {
             claims,
             services,
             slices,
@@ -67,52 +70,65 @@ impl Extras {
     }
 }
 
-impl ListedExtras {
+impl OptionalObjects {
     /// Adds to a snapshot the objects that concern its StatefulSet.
-    pub fn share(&self, snapshot: &mut Snapshot) {
+    pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
         let namespace = snapshot.target.namespace.clone();
         let set = &snapshot.objects.stateful_set;
         let pods: BTreeSet<String> = snapshot
             .members
             .keys()
-            .map(|ordinal| ordinal.pod(&set.name))
+            .map(|ordinal| ordinal.pod_name(&set.name))
             .collect();
         let mounted: BTreeSet<&String> = snapshot
             .members
             .values()
             .filter_map(|member| member.pod.as_ref())
-            .flat_map(|pod| &pod.claims)
+            .flat_map(|pod| &pod.claim_names)
             .collect();
-        // PVCs of pods that are gone, too, and those from which mariadb-operator copies new replicas.
+
+        // The PVCs include those of pods that are gone, and those from which mariadb-operator
+        // copies new replicas.
         let is_temporary = |name: &str| {
             name.strip_prefix(set.name.as_str())
                 .is_some_and(|rest| matches!(rest, "-pb-scaleout" | "-pb-recovery"))
         };
-        let found_claims = own(&self.claims, &namespace, |claim| {
+        let found_claims = filter_in_namespace(&self.claims, &namespace, |claim| {
             set.ordinal_of_claim(&claim.name).is_some()
                 || mounted.contains(&claim.name)
                 || is_temporary(&claim.name)
         });
-        let addresses: BTreeMap<&String, &String> =
-            snapshot.members.values().filter_map(address).collect();
-        let mut slices = own(&self.slices, &namespace, |slice| {
+
+        let addresses: BTreeMap<&String, &String> = snapshot
+            .members
+            .values()
+            .filter_map(ip_and_pod_name)
+            .collect();
+        let mut slices = filter_in_namespace(&self.slices, &namespace, |slice| {
             slice.endpoints.keys().any(|pod| pods.contains(pod))
-                || slice.addresses.keys().any(|ip| addresses.contains_key(ip))
+                || slice
+                    .manual_addresses
+                    .keys()
+                    .any(|ip| addresses.contains_key(ip))
         });
         if let Fact::Known(slices) = &mut slices {
-            slices
-                .iter_mut()
-                .for_each(|slice| name_pods(slice, &addresses));
+            for slice in slices {
+                resolve_endpoint_pods(slice, &addresses);
+            }
         }
-        let leads = |service: &Service| {
+
+        let has_member_endpoints = |service: &Service| {
             slices
                 .known()
-                .is_ok_and(|slices| slices.iter().any(|one| one.service == service.name))
+                .is_ok_and(|slices| slices.iter().any(|slice| slice.service == service.name))
         };
-        let services = own(&self.services, &namespace, |service| {
-            reaches(service, set) || leads(service)
+        let services = filter_in_namespace(&self.services, &namespace, |service| {
+            is_service_for_set(service, set) || has_member_endpoints(service)
         });
-        let events = own(&self.events, &namespace, |event| is_about(event, set));
+        let events = filter_in_namespace(&self.events, &namespace, |event| {
+            is_event_about_set(event, set)
+        });
+
         let objects = &mut snapshot.objects;
         objects.claims = found_claims;
         objects.endpoint_slices = slices;
@@ -122,39 +138,42 @@ impl ListedExtras {
 }
 
 /// Adds pod names to endpoints that were written by hand, by their addresses.
-fn name_pods(slice: &mut EndpointSlice, pods: &BTreeMap<&String, &String>) {
+fn resolve_endpoint_pods(slice: &mut EndpointSlice, pods: &BTreeMap<&String, &String>) {
     for (address, pod) in pods {
-        if let Some(ready) = slice.addresses.remove(*address) {
+        if let Some(ready) = slice.manual_addresses.remove(*address) {
             slice.endpoints.insert((*pod).clone(), ready);
         }
     }
 }
 
-/// The address and the name of its pod.
-fn address(member: &Member) -> Option<(&String, &String)> {
+/// The IP address and the name of a member's pod.
+fn ip_and_pod_name(member: &Member) -> Option<(&String, &String)> {
     let pod = member.pod.as_ref()?;
     Some((pod.ip.as_ref()?, &pod.name))
 }
 
-/// Whether a Service is meant for the pods of the StatefulSet: it is its governing Service, selects one of its pods by name, or selects by
-/// a label that the StatefulSet also selects by. An ExternalName Service may lead here, too.
-fn reaches(service: &Service, set: &StatefulSet) -> bool {
-    let agrees = |(key, value): (&String, &String)| set.selector.get(key).map(|own| own == value);
+/// Whether a Service is meant for the pods of the StatefulSet: it is its governing Service, selects
+/// one of its pods by name, or selects by a label that the StatefulSet also selects by. An
+/// ExternalName Service may lead here, too.
+fn is_service_for_set(service: &Service, set: &StatefulSet) -> bool {
+    let agrees = |(key, value): (&String, &String)| {
+        set.selector.get(key).map(|own_value| own_value == value)
+    };
     let labels: Vec<bool> = service.selector.iter().filter_map(agrees).collect();
     let pod = service
         .selector
-        .get(POD_NAME)
-        .and_then(|pod| Ordinal::of_pod(&set.name, pod));
+        .get(POD_NAME_LABEL)
+        .and_then(|pod| Ordinal::from_pod_name(&set.name, pod));
     service.name == set.service_name
         || service.external_name.is_some()
         || pod.is_some()
         || (!labels.is_empty() && labels.into_iter().all(|same| same))
 }
 
-fn own<T: Clone>(
+fn filter_in_namespace<T: Clone>(
     all: &Fact<ByNamespace<T>>,
     namespace: &str,
-    mine: impl Fn(&T) -> bool,
+    is_relevant: impl Fn(&T) -> bool,
 ) -> Fact<Vec<T>> {
     match all {
         Fact::Known(found) => Fact::Known(
@@ -162,7 +181,7 @@ fn own<T: Clone>(
                 .get(namespace)
                 .into_iter()
                 .flatten()
-                .filter(|object| mine(object))
+                .filter(|object| is_relevant(object))
                 .cloned()
                 .collect(),
         ),
@@ -170,32 +189,32 @@ fn own<T: Clone>(
     }
 }
 
-/// The nodes of the pods of one cluster.
-pub async fn nodes(api: &Api, names: Vec<String>, limit: Duration) -> Fact<Vec<Node>> {
-    within(limit, get_nodes(api, names.iter().map(String::as_str))).await
+/// Reads the nodes with these names, with a time limit.
+pub async fn read_nodes(api: &Api, names: Vec<String>, limit: Duration) -> Fact<Vec<Node>> {
+    fact_within(limit, get_nodes(api, names.iter().map(String::as_str))).await
 }
 
-/// Adds a node on which the cluster may have no pod any more.
-pub async fn add_node(api: &Api, seen: &mut Snapshot, name: &str, limit: Duration) {
-    let Fact::Known(known) = &mut seen.objects.nodes else {
+/// Adds a node to the snapshot, even if the cluster has no pod on it any more.
+pub async fn add_node(api: &Api, snapshot: &mut Snapshot, name: &str, limit: Duration) {
+    let Fact::Known(known) = &mut snapshot.objects.nodes else {
         return;
     };
     if known.iter().all(|node| node.name != name) {
-        match nodes(api, vec![name.to_owned()], limit).await {
+        match read_nodes(api, vec![name.to_owned()], limit).await {
             Fact::Known(found) => known.extend(found),
-            unknown @ Fact::Unknown(_) => seen.objects.nodes = unknown,
+            unknown @ Fact::Unknown(_) => snapshot.objects.nodes = unknown,
         }
     }
 }
 
-/// All nodes, for many clusters.
-pub async fn all_nodes(api: &Api, limit: Duration) -> Fact<Vec<Node>> {
-    within(limit, list_nodes(api)).await
+/// Lists all nodes with a time limit, for a check of many clusters.
+pub async fn read_all_nodes(api: &Api, limit: Duration) -> Fact<Vec<Node>> {
+    fact_within(limit, list_nodes(api)).await
 }
 
-/// The name of the only node. `None`: there are several, or they cannot be listed.
-pub async fn only_node(api: &Api, limit: Duration) -> Option<String> {
-    match all_nodes(api, limit).await.known().ok()?.as_slice() {
+/// The name of the only node; `None` if there are several, or they cannot be listed.
+pub async fn only_node_name(api: &Api, limit: Duration) -> Option<String> {
+    match read_all_nodes(api, limit).await.known().ok()?.as_slice() {
         [node] => Some(node.name.clone()),
         _ => None,
     }

@@ -7,75 +7,75 @@ use futures::future::{FutureExt, join3, join4, try_join};
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
 
-use super::depth::Depth;
-use super::extras::{self, Extras};
-use super::journals::Journals;
-use super::members::{is_of, nodes_of, observe_members, pods_of, take};
-use super::{Found, assemble, jobs, logs, manager};
+use super::extras::{self, OptionalObjectRequests};
+use super::journals::ListedJournals;
+use super::members::{apply_samples, is_owned_by, member_node_names, observe_members, owned_pods};
+use super::options::ObserveOptions;
+use super::{ObservedTarget, assemble, jobs, logs, manager};
 use crate::api::Api;
-use crate::api::objects::{Pods, Scope, list_pods, list_stateful_sets};
+use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
 use crate::failure::Failure;
 use crate::model::fact::Why;
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
-use crate::model::unmade::Unmade;
+use crate::model::uncreated_cluster::UncreatedCluster;
 
 /// The maximum number of parallel execs.
-const FAN_OUT: usize = 32;
+const MAX_PARALLEL_EXECS: usize = 32;
 
-/// What exists in one namespace, or in all.
+/// The clusters of one namespace, or of all.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Fleet {
-    /// By namespace and name.
+    /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
-    pub unmade: Vec<Unmade>,
+    pub without_stateful_set: Vec<UncreatedCluster>,
     /// Why the list may be incomplete.
-    pub unlisted: Option<Why>,
+    pub incomplete_reason: Option<Why>,
 }
 
 impl Fleet {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.clusters.is_empty() && self.unmade.is_empty()
+        self.clusters.is_empty() && self.without_stateful_set.is_empty()
     }
 }
 
-/// The only cluster of this name.
-impl From<Found> for Fleet {
-    fn from(found: Found) -> Self {
-        let (clusters, unmade) = match found {
-            Found::Cluster(seen) => (vec![*seen], Vec::new()),
-            Found::Unmade(unmade) => (Vec::new(), vec![*unmade]),
+/// A fleet that consists of one named cluster.
+impl From<ObservedTarget> for Fleet {
+    fn from(observed: ObservedTarget) -> Self {
+        let (clusters, without_stateful_set) = match observed {
+            ObservedTarget::Cluster(snapshot) => (vec![*snapshot], Vec::new()),
+            ObservedTarget::WithoutStatefulSet(unmade) => (Vec::new(), vec![*unmade]),
         };
         Self {
             clusters,
-            unmade,
-            unlisted: None,
+            without_stateful_set,
+            incomplete_reason: None,
         }
     }
 }
 
 /// The clusters to check.
 struct ClusterFilter<'a> {
-    scope: Scope<'a>,
+    scope: NamespaceScope<'a>,
     selector: Option<&'a str>,
-    /// Include `MariaDB` objects without a StatefulSet.
-    unmade: bool,
-    /// Include the journals of operations.
-    journals: bool,
+    /// Whether to include `MariaDB` objects without a StatefulSet.
+    include_without_stateful_set: bool,
+    /// Whether to include the journals of operations.
+    include_journals: bool,
 }
 
-/// Every cluster of a namespace, or of all. The number of lists does not depend on the number of clusters; then all pods are checked.
-/// `each` is called with every cluster as soon as it is complete.
+/// Observes every cluster of a namespace, or of all. The number of list requests does not depend on
+/// the number of clusters. `on_cluster` is called with each cluster as soon as it is complete.
 ///
 /// # Errors
 /// The StatefulSets or their pods cannot be listed.
-pub async fn fleet(
+pub async fn observe_fleet(
     api: &Api,
-    scope: Scope<'_>,
+    scope: NamespaceScope<'_>,
     selector: Option<&str>,
-    depth: Depth,
-    each: impl FnMut(&Snapshot),
+    depth: ObserveOptions,
+    on_cluster: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
     // The selector is for labels of StatefulSets, so it excludes objects without one.
     Box::pin(observe_all(
@@ -83,160 +83,182 @@ pub async fn fleet(
         ClusterFilter {
             scope,
             selector,
-            unmade: selector.is_none(),
-            journals: true,
+            include_without_stateful_set: selector.is_none(),
+            include_journals: true,
         },
         depth,
         |_| true,
-        each,
+        on_cluster,
     ))
     .await
 }
 
-/// Only clusters whose objects `are_meant`; the pods of the others are not checked.
+/// Observes the clusters whose objects satisfy `is_selected`; the pods of the others are not
+/// checked.
 ///
 /// # Errors
 /// The StatefulSets or their pods cannot be listed.
-pub async fn clusters(
+pub async fn observe_clusters(
     api: &Api,
-    scope: Scope<'_>,
-    depth: Depth,
-    are_meant: impl Fn(&Snapshot) -> bool,
+    scope: NamespaceScope<'_>,
+    depth: ObserveOptions,
+    is_selected: impl Fn(&Snapshot) -> bool,
 ) -> Result<Vec<Snapshot>, Failure> {
-    let which = ClusterFilter {
+    let filter = ClusterFilter {
         scope,
         selector: None,
-        unmade: false,
-        journals: false,
+        include_without_stateful_set: false,
+        include_journals: false,
     };
-    Ok(Box::pin(observe_all(api, which, depth, are_meant, |_| ()))
-        .await?
-        .clusters)
+    Ok(
+        Box::pin(observe_all(api, filter, depth, is_selected, |_| ()))
+            .await?
+            .clusters,
+    )
 }
 
-/// Its future is large: callers box it.
+/// Observes the clusters that `filter` and `is_selected` select. The future is large, so callers
+/// box it.
 async fn observe_all(
     api: &Api,
-    which: ClusterFilter<'_>,
-    depth: Depth,
-    are_meant: impl Fn(&Snapshot) -> bool,
-    mut each: impl FnMut(&Snapshot),
+    filter: ClusterFilter<'_>,
+    depth: ObserveOptions,
+    is_selected: impl Fn(&Snapshot) -> bool,
+    mut on_cluster: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
     let ClusterFilter {
         scope,
         selector,
-        unmade,
-        journals,
-    } = which;
-    let extras = Extras::ask(api, scope);
-    let managers = manager::AskedAll::ask(api, scope, unmade);
+        include_without_stateful_set,
+        include_journals,
+    } = filter;
+
+    let extras = OptionalObjectRequests::spawn(api, scope);
+    let managers = manager::ManagersLookup::spawn(api, scope, include_without_stateful_set);
     let needed = try_join(
         list_stateful_sets(api, scope, selector),
-        list_pods(api, scope, &Pods::OfAnySet),
+        list_pods(api, scope, &PodFilter::AnyStatefulSet),
     );
     let (sets, mut listed) = needed.await?;
-    let several = sets.len() > 1;
-    let owners = manager::owners(&sets);
+
+    let has_several = sets.len() > 1;
+    let owners = manager::owner_groups(&sets);
     let mut snapshots: Vec<Snapshot> = Vec::with_capacity(sets.len());
     for set in sets {
         let (own, others) = listed
             .remove(&set.namespace)
             .unwrap_or_default()
             .into_iter()
-            .partition::<Vec<_>, _>(|pod| is_of(&set, pod));
+            .partition::<Vec<_>, _>(|pod| is_owned_by(&set, pod));
         listed.insert(set.namespace.clone(), others);
-        let pods = pods_of(&set, own.into_iter());
-        snapshots.push(assemble::snapshot(set, pods, depth.clock.now()));
+        let pods = owned_pods(&set, own.into_iter());
+        snapshots.push(assemble::initial_snapshot(set, pods, depth.clock.now()));
     }
-    let all: BTreeSet<Target> = snapshots
+
+    let all_targets: BTreeSet<Target> = snapshots
         .iter()
         .map(|snapshot| snapshot.target.clone())
         .collect();
-    snapshots.retain(are_meant);
-    let nodes: Vec<String> = if several {
+    snapshots.retain(is_selected);
+    let nodes: Vec<String> = if has_several {
         Vec::new()
     } else {
-        snapshots.iter().flat_map(nodes_of).collect()
+        snapshots.iter().flat_map(member_node_names).collect()
     };
+
     // In parallel with the execs, for all clusters at once: optional facts delay no pod.
-    let beside = async {
-        let asked = async {
-            if several {
-                extras::all_nodes(api, depth.pod_timeout).await
+    let shared_facts = async {
+        let nodes_request = async {
+            if has_several {
+                extras::read_all_nodes(api, depth.pod_timeout).await
             } else {
-                extras::nodes(api, nodes, depth.pod_timeout).await
+                extras::read_nodes(api, nodes, depth.pod_timeout).await
             }
         };
         let managers = Box::pin(managers.wait(api, owners, scope, depth.pod_timeout));
         let journals = async {
-            if journals {
-                Some(Journals::list(api, scope, depth.pod_timeout).await)
+            if include_journals {
+                Some(ListedJournals::list(api, scope, depth.pod_timeout).await)
             } else {
                 None
             }
         };
-        Arc::new(join4(extras.wait(depth.pod_timeout), asked, managers, journals).await)
+        Arc::new(
+            join4(
+                extras.wait(depth.pod_timeout),
+                nodes_request,
+                managers,
+                journals,
+            )
+            .await,
+        )
     }
     .shared();
-    let permits = Semaphore::new(FAN_OUT);
+
+    let permits = Semaphore::new(MAX_PARALLEL_EXECS);
     let mut checks: FuturesUnordered<_> = snapshots
         .into_iter()
         .map(|mut snapshot| async {
-            let (limit, permits) = (depth.pod_timeout, Some(&permits));
-            let ended = logs::of_failed_runs(api, &snapshot, limit, permits);
-            let (samples, ended, beside) = join3(
+            let limit = depth.pod_timeout;
+            let permits = Some(&permits);
+            let failed_runs = logs::read_failed_run_logs(api, &snapshot, limit, permits);
+            let (samples, failed_runs, shared) = join3(
                 observe_members(api, &snapshot, depth, permits),
-                ended,
-                beside.clone(),
+                failed_runs,
+                shared_facts.clone(),
             )
             .await;
-            let (found, nodes, managers, journals) = &*beside;
-            take(&mut snapshot, samples);
-            logs::tell(api, &mut snapshot, ended, limit, permits).await;
-            found.share(&mut snapshot);
+            let (optional_objects, nodes, managers, journals) = &*shared;
+            apply_samples(&mut snapshot, samples);
+            logs::add_failure_reasons(api, &mut snapshot, failed_runs, limit, permits).await;
+            optional_objects.add_to_snapshot(&mut snapshot);
             snapshot.objects.nodes.clone_from(nodes);
-            snapshot.objects.manager = managers.of(&snapshot.objects.stateful_set);
+            snapshot.objects.manager = managers.manager_of(&snapshot.objects.stateful_set);
             if let Some(journals) = journals {
-                journals.share(&mut snapshot);
+                journals.add_to_snapshot(&mut snapshot);
             }
-            // The table has one row for each cluster and no room for them, and the number of lists must not depend on the number of
-            // clusters.
-            if !several {
-                jobs::tell(api, &mut snapshot, limit).await;
+            // Failing Jobs are only read for a single cluster: a table has no room for them, and
+            // the number of lists must not depend on the number of clusters.
+            if !has_several {
+                jobs::add_failing_jobs(api, &mut snapshot, limit).await;
             }
             snapshot
         })
         .collect();
+
     let mut clusters = Vec::new();
     while let Some(snapshot) = checks.next().await {
-        each(&snapshot);
+        on_cluster(&snapshot);
         clusters.push(snapshot);
     }
     clusters.sort_by(|a, b| a.target.cmp(&b.target));
-    if !unmade {
+
+    if !include_without_stateful_set {
         return Ok(Fleet {
             clusters,
-            unmade: Vec::new(),
-            unlisted: None,
+            without_stateful_set: Vec::new(),
+            incomplete_reason: None,
         });
     }
-    let (_, _, managers, _) = &*beside.clone().await;
-    let taken = depth.clock.now();
-    let mut unmade: Vec<Unmade> = managers
-        .unmade(&all)
+
+    let (_, _, managers, _) = &*shared_facts.clone().await;
+    let taken_at = depth.clock.now();
+    let mut without_stateful_set: Vec<UncreatedCluster> = managers
+        .views_without_stateful_set(&all_targets)
         .into_iter()
-        .map(|view| Unmade {
-            taken,
+        .map(|view| UncreatedCluster {
+            taken_at,
             view,
             failed_jobs: Vec::new(),
         })
         .collect();
-    if let ([only], true) = (&mut unmade[..], clusters.is_empty()) {
-        only.failed_jobs = jobs::failing(api, &only.view, taken, depth.pod_timeout).await;
+    if let ([only], true) = (&mut without_stateful_set[..], clusters.is_empty()) {
+        only.failed_jobs =
+            jobs::find_failing_jobs(api, &only.view, taken_at, depth.pod_timeout).await;
     }
     Ok(Fleet {
         clusters,
-        unmade,
-        unlisted: managers.unlisted(),
+        without_stateful_set,
+        incomplete_reason: managers.incomplete_reason(),
     })
 }

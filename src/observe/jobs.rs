@@ -1,48 +1,51 @@
-//! Jobs by which mariadb-operator creates or recovers a cluster. While one fails, the object only shows that the operator is busy.
+//! Jobs by which mariadb-operator creates or recovers a cluster. While one fails, the object only
+//! shows that the operator is busy.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use jiff::Timestamp;
 
-use crate::api::objects::{Pods, Scope, list_pods};
+use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
 use crate::api::{Api, PodRef};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
 use crate::model::snapshot::Snapshot;
-use crate::model::start_failure::{FailedStart, start_failure};
+use crate::model::start_failure::{FailingContainer, parse_start_failure};
 
-use super::depth::within;
-use super::logs::{end_of, failed_run};
+use super::logs::{last_failed_run, read_log_with_timeout};
+use super::options::fact_within;
 
-/// The failing Jobs of one `MariaDB` object. No request is sent while the object is Ready.
-pub async fn failing(
+/// Finds the failing Jobs of one `MariaDB` object. No request is sent while the object is Ready.
+pub async fn find_failing_jobs(
     api: &Api,
     view: &OperatorView,
     now: Timestamp,
     limit: Duration,
-) -> Vec<FailedStart> {
+) -> Vec<FailingContainer> {
     if view
         .status
         .condition("Ready")
-        .is_some_and(|ready| ready.holds == Some(true))
+        .is_some_and(|ready| ready.status == Some(true))
     {
         return Vec::new();
     }
-    let of_pods = (0..view.spec.replicas).map(|ordinal| Ordinal(ordinal).pod(&view.name));
-    let of_pods = of_pods.flat_map(|pod| [format!("{pod}-recovery"), format!("{pod}-pb-init")]);
+
+    let pod_names = (0..view.spec.replicas).map(|ordinal| Ordinal(ordinal).pod_name(&view.name));
+    let pod_jobs = pod_names.flat_map(|pod| [format!("{pod}-recovery"), format!("{pod}-pb-init")]);
     let jobs: Vec<String> = [format!("{}-init", view.name)]
         .into_iter()
-        .chain(of_pods)
+        .chain(pod_jobs)
         .collect();
     let selector = format!("job-name in ({})", jobs.join(","));
+
     let listed = async {
         let found = list_pods(
             api,
-            Scope::Namespace(&view.namespace),
-            &Pods::Selected(&selector),
+            NamespaceScope::Namespace(&view.namespace),
+            &PodFilter::LabelSelector(&selector),
         )
         .await;
         Fact::Known(
@@ -51,32 +54,33 @@ pub async fn failing(
                 .unwrap_or_default(),
         )
     };
-    let Fact::Known(pods) = within(limit, listed).await else {
+    let Fact::Known(pods) = fact_within(limit, listed).await else {
         return Vec::new();
     };
+
     let pods: Vec<Pod> = pods.into_iter().map(|owned| owned.pod).collect();
     let reads = jobs
         .iter()
-        .filter_map(|job| Some((job, last_failed(job, &pods)?)))
+        .filter_map(|job| Some((job, newest_unsuccessful_pod(job, &pods)?)))
         .filter_map(|(job, pod)| {
             let run = pod
                 .init_containers
                 .iter()
                 .chain(&pod.containers)
-                .find_map(|container| failed_run(container, now))?;
+                .find_map(|container| last_failed_run(container, now))?;
             Some(async move {
                 let container = run.container.name.clone();
-                let place = PodRef {
+                let pod_ref = PodRef {
                     namespace: view.namespace.clone(),
                     name: pod.name.clone(),
                     container: container.clone(),
                 };
-                let log = end_of(api, &place, run.part, limit, None).await;
-                FailedStart {
+                let log = read_log_with_timeout(api, &pod_ref, run.part, limit, None).await;
+                FailingContainer {
                     pod: pod.name.clone(),
                     container,
                     job: Some(job.clone()),
-                    failure: log.map(|log| start_failure(&log)),
+                    failure: log.map(|log| parse_start_failure(&log)),
                 }
             })
         });
@@ -84,31 +88,32 @@ pub async fn failing(
 }
 
 /// Adds the failing Jobs to a cluster that an operator manages.
-pub async fn tell(api: &Api, seen: &mut Snapshot, limit: Duration) {
-    let operator = seen
+pub async fn add_failing_jobs(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
+    let operator = snapshot
         .objects
         .manager
         .operator()
-        .filter(|operator| operator.owns);
+        .filter(|operator| operator.owns_stateful_set);
     let Some(view) = operator.and_then(|operator| operator.view.known().ok()) else {
         return;
     };
-    let failed = failing(api, view, seen.taken, limit).await;
-    seen.failed_starts.extend(failed);
+
+    let failed = find_failing_jobs(api, view, snapshot.taken_at, limit).await;
+    snapshot.failed_starts.extend(failed);
 }
 
 /// The newest pod of a Job, unless one of its pods has succeeded.
-fn last_failed<'a>(job: &str, pods: &'a [Pod]) -> Option<&'a Pod> {
-    let own = || {
+fn newest_unsuccessful_pod<'a>(job: &str, pods: &'a [Pod]) -> Option<&'a Pod> {
+    let job_pods = || {
         pods.iter().filter(|pod| {
             pod.name
                 .rsplit_once('-')
                 .is_some_and(|(name, _)| name == job)
         })
     };
-    if own().any(|pod| pod.phase == "Succeeded") {
+    if job_pods().any(|pod| pod.phase == "Succeeded") {
         None
     } else {
-        own().max_by_key(|pod| pod.created)
+        job_pods().max_by_key(|pod| pod.created_at)
     }
 }

@@ -1,35 +1,37 @@
-//! The journals of operations: they explain a StatefulSet that is scaled to 0 in the middle of one.
+//! Reads the journals of operations, which explain states such as a StatefulSet that is scaled to 0
+//! in the middle of one.
 
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::depth::within;
+use super::options::fact_within;
 use crate::api::Api;
-use crate::api::objects::{Scope, list_journals};
+use crate::api::objects::{NamespaceScope, list_journals};
 use crate::model::fact::{Fact, Why};
+use crate::model::journal_summary::JournalSummary;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::undertaking::Undertaking;
 
-/// The journals of one namespace or of all. Optional.
-pub struct Journals(Fact<Vec<Value>>);
+/// The journal ConfigMaps of one namespace or of all; unknown if they cannot be listed.
+pub struct ListedJournals(Fact<Vec<Value>>);
 
-impl Journals {
-    pub async fn list(api: &Api, scope: Scope<'_>, limit: Duration) -> Self {
-        Self(within(limit, list_journals(api, scope)).await)
+impl ListedJournals {
+    pub async fn list(api: &Api, scope: NamespaceScope<'_>, limit: Duration) -> Self {
+        Self(fact_within(limit, list_journals(api, scope)).await)
     }
 
-    /// Adds the journal of its StatefulSet to a snapshot. Of an older StatefulSet of the same name, only the last backup is still true.
-    pub fn share(&self, snapshot: &mut Snapshot) {
+    /// Adds the journal of its StatefulSet to a snapshot. From the journal of an older StatefulSet
+    /// of the same name, only the last backup is used.
+    pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
         snapshot.objects.recorded_primary = self.recorded_primary(snapshot);
         let set_uid = snapshot.objects.stateful_set.uid.as_str();
-        snapshot.objects.undertaking = match &self.0 {
+        snapshot.objects.journal_summary = match &self.0 {
             Fact::Known(_) => self
-                .journal_of(snapshot)
-                .map_or(Ok(Undertaking::default()), |map| {
-                    read(map, map["data"]["setUid"] == set_uid)
+                .find_config_map(snapshot)
+                .map_or(Ok(JournalSummary::default()), |config_map| {
+                    parse_summary(config_map, config_map["data"]["setUid"] == set_uid)
                 })
                 .into(),
             Fact::Unknown(why) => Fact::Unknown(why.clone()),
@@ -38,37 +40,40 @@ impl Journals {
 
     /// The server that was promoted last in the StatefulSet of a snapshot.
     pub fn recorded_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
-        let map = self.journal_of(snapshot)?;
-        let is_of_this_set = map["data"]["setUid"] == snapshot.objects.stateful_set.uid.as_str();
-        part(map, "primary").ok()?.filter(|_| is_of_this_set)
+        let config_map = self.find_config_map(snapshot)?;
+        let is_of_this_set =
+            config_map["data"]["setUid"] == snapshot.objects.stateful_set.uid.as_str();
+        parse_part(config_map, "primary")
+            .ok()?
+            .filter(|_| is_of_this_set)
     }
 
-    fn journal_of(&self, snapshot: &Snapshot) -> Option<&Value> {
+    fn find_config_map(&self, snapshot: &Snapshot) -> Option<&Value> {
         let set = &snapshot.objects.stateful_set;
-        self.0.known().ok()?.iter().find(|map| {
-            map["metadata"]["namespace"] == set.namespace.as_str()
-                && map["metadata"]["labels"]["kubectl-mariadb/set"] == set.name.as_str()
+        self.0.known().ok()?.iter().find(|config_map| {
+            config_map["metadata"]["namespace"] == set.namespace.as_str()
+                && config_map["metadata"]["labels"]["kubectl-mariadb/set"] == set.name.as_str()
         })
     }
 }
 
-fn read(map: &Value, is_of_this_set: bool) -> Result<Undertaking, Why> {
-    let backup = part(map, "backup")?;
+fn parse_summary(config_map: &Value, is_of_this_set: bool) -> Result<JournalSummary, Why> {
+    let last_backup = parse_part(config_map, "backup")?;
     if !is_of_this_set {
-        return Ok(Undertaking {
-            backup,
-            ..Undertaking::default()
+        return Ok(JournalSummary {
+            last_backup,
+            ..JournalSummary::default()
         });
     }
-    Ok(Undertaking {
-        unfinished: part(map, "current")?,
-        stopped: part(map, "stopped")?,
-        backup,
+    Ok(JournalSummary {
+        unfinished_operation: parse_part(config_map, "current")?,
+        stopped: parse_part(config_map, "stopped")?,
+        last_backup,
     })
 }
 
-fn part<T: DeserializeOwned>(map: &Value, name: &str) -> Result<Option<T>, Why> {
-    let text = map["data"][name].as_str().unwrap_or("null");
+fn parse_part<T: DeserializeOwned>(config_map: &Value, name: &str) -> Result<Option<T>, Why> {
+    let text = config_map["data"][name].as_str().unwrap_or("null");
     serde_json::from_str(text).map_err(|problem| {
         Why::Failed(format!(
             "`{name}` in the journal is not understood: {problem}"

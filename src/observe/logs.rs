@@ -1,4 +1,4 @@
-//! The ends of the logs of failed containers: Kubernetes only has their exit codes.
+//! Reads the logs of failed containers, because Kubernetes only reports their exit codes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,76 +7,82 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::sync::Semaphore;
 
-use crate::api::pod_log::{LogPart, log_end};
+use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::{Api, PodRef};
 use crate::model::fact::Fact;
-use crate::model::galera::Groups;
-use crate::model::kubernetes::{Container, ContainerEnd, ContainerState, Pod};
+use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
-use crate::model::recovered::{LastStart, last_start};
+use crate::model::recovered::{LastStart, parse_last_start};
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{
-    Cause, FailedStart, StartFailure, refused_transfer, start_failure,
+    FailingContainer, LoggedFailureCause, StartFailure, find_sst_login_refusal, parse_start_failure,
 };
 
-use super::depth::within;
+use super::options::fact_within;
 
-/// A failed start logs a few hundred lines at most.
-const LINES: i64 = 500;
-/// How many seconds after a failure it still matters, if the container runs again.
-const RECENT: i64 = 900;
+/// How many lines of a log are read. A failed start logs a few hundred at most.
+const LOG_LINES: i64 = 500;
+/// How long a failure still matters after its container runs again.
+const RECENT_FAILURE_SECONDS: i64 = 900;
 
 /// The log of the last failed run of a container.
 pub struct FailedRunLog {
     ordinal: Ordinal,
     container: String,
-    began: Option<Timestamp>,
+    started_at: Option<Timestamp>,
     log: Fact<String>,
 }
 
 /// A failed container, and where the log of that run is.
 pub struct FailedContainer<'a> {
     pub container: &'a Container,
-    end: &'a ContainerEnd,
+    end: &'a ContainerTermination,
     pub part: LogPart,
 }
 
-/// One failed run.
+/// Identifies one failed run of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedRun {
     pub pod: String,
     uid: String,
     container: String,
-    ended: Option<Timestamp>,
+    ended_at: Option<Timestamp>,
 }
 
-/// The last failed runs in a cluster. Empty if every pod is Ready.
-pub fn runs(seen: &Snapshot) -> Vec<FailedRun> {
+/// The last failed run of each pod of a cluster. Empty if every pod is Ready.
+pub fn last_failed_runs(snapshot: &Snapshot) -> Vec<FailedRun> {
     let run = |(_, pod, failed): (Ordinal, &Pod, FailedContainer<'_>)| FailedRun {
         pod: pod.name.clone(),
         uid: pod.uid.clone(),
         container: failed.container.name.clone(),
-        ended: failed.end.at,
+        ended_at: failed.end.finished_at,
     };
-    all_failed(seen).map(run).collect()
+    failed_containers(snapshot).map(run).collect()
 }
 
-fn all_failed(seen: &Snapshot) -> impl Iterator<Item = (Ordinal, &Pod, FailedContainer<'_>)> {
-    let database = &seen.objects.stateful_set.layout.container;
-    seen.members.iter().filter_map(|(ordinal, member)| {
+fn failed_containers(
+    snapshot: &Snapshot,
+) -> impl Iterator<Item = (Ordinal, &Pod, FailedContainer<'_>)> {
+    let database = &snapshot.objects.stateful_set.layout.server_container;
+    snapshot.members.iter().filter_map(|(ordinal, member)| {
         let pod = member.pod.as_ref()?;
-        Some((*ordinal, pod, failed(pod, database, seen.taken)?))
+        Some((
+            *ordinal,
+            pod,
+            find_failed_container(pod, database, snapshot.taken_at)?,
+        ))
     })
 }
 
-/// The logs of these runs, read in parallel.
-pub async fn of_failed_runs(
+/// Reads the log of the last failed run of each pod, in parallel.
+pub async fn read_failed_run_logs(
     api: &Api,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
     limit: Duration,
     permits: Option<&Semaphore>,
 ) -> Vec<FailedRunLog> {
-    let reads = all_failed(seen).map(
+    let reads = failed_containers(snapshot).map(
         |(
             ordinal,
             pod,
@@ -86,12 +92,12 @@ pub async fn of_failed_runs(
                 part,
             },
         )| async move {
-            let place = place(seen, &pod.name, &container.name);
-            let log = end_of(api, &place, part, limit, permits).await;
+            let pod_ref = container_ref(snapshot, &pod.name, &container.name);
+            let log = read_log_with_timeout(api, &pod_ref, part, limit, permits).await;
             FailedRunLog {
                 ordinal,
-                container: place.container,
-                began: end.started,
+                container: pod_ref.container,
+                started_at: end.started_at,
                 log,
             }
         },
@@ -99,18 +105,18 @@ pub async fn of_failed_runs(
     join_all(reads).await
 }
 
-fn place(seen: &Snapshot, pod: &str, container: &str) -> PodRef {
+fn container_ref(snapshot: &Snapshot, pod: &str, container: &str) -> PodRef {
     PodRef {
-        namespace: seen.target.namespace.clone(),
+        namespace: snapshot.target.namespace.clone(),
         name: pod.to_owned(),
         container: container.to_owned(),
     }
 }
 
-/// The end of one log, with a time limit of its own.
-pub async fn end_of(
+/// Reads the end of one log, with a time limit that starts when a permit is free.
+pub async fn read_log_with_timeout(
     api: &Api,
-    place: &PodRef,
+    pod_ref: &PodRef,
     part: LogPart,
     limit: Duration,
     permits: Option<&Semaphore>,
@@ -120,39 +126,46 @@ pub async fn end_of(
         Some(permits) => permits.acquire().await.ok(),
         None => None,
     };
-    within(limit, log_end(api, place, part, LINES)).await
+    fact_within(limit, read_log_tail(api, pod_ref, part, LOG_LINES)).await
 }
 
-/// The container that keeps a pod from being Ready: the first failed init container, or else the server's.
-fn failed<'a>(pod: &'a Pod, database: &str, now: Timestamp) -> Option<FailedContainer<'a>> {
-    if pod.ready || pod.deletion.is_some() || pod.node.is_none() {
+/// The container that keeps a pod from being Ready: the first failed init container, or else the
+/// server's.
+fn find_failed_container<'a>(
+    pod: &'a Pod,
+    database: &str,
+    now: Timestamp,
+) -> Option<FailedContainer<'a>> {
+    if pod.is_ready || pod.deletion_timestamp.is_some() || pod.node.is_none() {
         return None;
     }
-    let own = pod
+
+    let database_container = pod
         .containers
         .iter()
         .filter(|container| container.name == database);
     pod.init_containers
         .iter()
-        .chain(own)
-        .find_map(|container| failed_run(container, now))
+        .chain(database_container)
+        .find_map(|container| last_failed_run(container, now))
 }
 
 /// The last run of a container, if it failed and no later run has succeeded.
-pub fn failed_run(container: &Container, now: Timestamp) -> Option<FailedContainer<'_>> {
-    let last = container.last_end.as_ref();
+pub fn last_failed_run(container: &Container, now: Timestamp) -> Option<FailedContainer<'_>> {
+    let last = container.last_termination.as_ref();
     let (end, part) = match &container.state {
         ContainerState::Terminated(end) => (end, LogPart::Latest),
         ContainerState::Waiting { .. } => (last?, LogPart::Previous),
         ContainerState::Running { .. } => {
-            let recent = |end: &&ContainerEnd| {
-                end.at
-                    .is_some_and(|at| now.duration_since(at).as_secs() < RECENT)
+            let recent = |end: &&ContainerTermination| {
+                end.finished_at
+                    .is_some_and(|at| now.duration_since(at).as_secs() < RECENT_FAILURE_SECONDS)
             };
             (last.filter(recent)?, LogPart::Previous)
         }
         ContainerState::Unreported => return None,
     };
+
     let has_failed =
         end.exit_code != 0 || !matches!(container.state, ContainerState::Terminated(_));
     has_failed.then_some(FailedContainer {
@@ -162,99 +175,127 @@ pub fn failed_run(container: &Container, now: Timestamp) -> Option<FailedContain
     })
 }
 
-/// Adds to the snapshot why containers failed. After a failed state transfer, it also reads the logs of the donors: only they contain the
-/// reason.
-pub async fn tell(
+/// Adds to the snapshot why containers failed. After a failed state transfer, it also reads the
+/// logs of the donors: only they contain the reason.
+pub async fn add_failure_reasons(
     api: &Api,
-    seen: &mut Snapshot,
-    ended: Vec<FailedRunLog>,
+    snapshot: &mut Snapshot,
+    failed_runs: Vec<FailedRunLog>,
     limit: Duration,
     permits: Option<&Semaphore>,
 ) {
-    seen.last_starts = last_starts(seen, &ended);
-    let mut starts: Vec<FailedStart> = ended
+    snapshot.last_starts = parse_last_starts(snapshot, &failed_runs);
+    let mut starts: Vec<FailingContainer> = failed_runs
         .iter()
-        .map(|ended| failed_start(seen, ended))
+        .map(|run_log| failed_start(snapshot, run_log))
         .collect();
-    let transfer_failed = |start: &FailedStart| {
+
+    let transfer_failed = |start: &FailingContainer| {
         matches!(
             &start.failure,
             Fact::Known(Some(StartFailure {
-                cause: Some(Cause::TransferFailed),
+                cause: Some(LoggedFailureCause::TransferFailed),
                 ..
             }))
         )
     };
-    let began: Vec<_> = ended
+    let start_times: Vec<_> = failed_runs
         .iter()
         .zip(&starts)
         .filter(|(_, start)| transfer_failed(start))
-        .map(|(run, _)| run.began)
+        .map(|(run, _)| run.started_at)
         .collect();
-    if !began.is_empty()
-        && let Some((donor, line)) =
-            refusal(api, seen, began.into_iter().flatten().min(), limit, permits).await
+
+    if !start_times.is_empty()
+        && let Some((donor, line)) = find_sst_login_rejection(
+            api,
+            snapshot,
+            start_times.into_iter().flatten().min(),
+            limit,
+            permits,
+        )
+        .await
     {
         for start in starts.iter_mut().filter(|start| transfer_failed(start)) {
             let failure = StartFailure {
-                cause: Some(Cause::TransferRefused),
+                cause: Some(LoggedFailureCause::TransferRefused),
                 line: line.clone(),
-                seen_by: Some(donor.clone()),
+                logged_by_pod: Some(donor.clone()),
             };
             start.failure = Fact::Known(Some(failure));
         }
     }
-    seen.failed_starts = starts;
+
+    snapshot.failed_starts = starts;
 }
 
-fn failed_start(seen: &Snapshot, ended: &FailedRunLog) -> FailedStart {
-    FailedStart {
-        pod: seen.pod_name(ended.ordinal),
-        container: ended.container.clone(),
+fn failed_start(snapshot: &Snapshot, run_log: &FailedRunLog) -> FailingContainer {
+    FailingContainer {
+        pod: snapshot.pod_name(run_log.ordinal),
+        container: run_log.container.clone(),
         job: None,
-        failure: ended.log.clone().map(|log| start_failure(&log)),
+        failure: run_log.log.clone().map(|log| parse_start_failure(&log)),
     }
 }
 
-/// A server that has rejected the login of the SST account since then, with the line of its log.
-async fn refusal(
+/// Finds a server that has rejected the login of the SST account since `since`, and returns its pod
+/// and the line of its log.
+async fn find_sst_login_rejection(
     api: &Api,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
     since: Option<Timestamp>,
     limit: Duration,
     permits: Option<&Semaphore>,
 ) -> Option<(String, String)> {
-    let container = &seen.objects.stateful_set.layout.container;
+    let container = &snapshot.objects.stateful_set.layout.server_container;
     let part = since.map_or(LogPart::Latest, LogPart::Since);
-    let donors = seen
+    let donors = snapshot
         .members
         .iter()
         .filter(|(_, member)| member.server.known().is_ok());
     let reads = donors.map(|(ordinal, _)| async move {
-        let pod = seen.pod_name(*ordinal);
-        let log = end_of(api, &place(seen, &pod, container), part, limit, permits).await;
-        let line = refused_transfer(log.known().ok()?)?;
+        let pod = snapshot.pod_name(*ordinal);
+        let log = read_log_with_timeout(
+            api,
+            &container_ref(snapshot, &pod, container),
+            part,
+            limit,
+            permits,
+        )
+        .await;
+        let line = find_sst_login_refusal(log.known().ok()?)?;
         Some((pod, line))
     });
     join_all(reads).await.into_iter().flatten().next()
 }
 
-/// How the latest runs of crashed members ended that are beside a primary component. Only these logs show whether a member is ahead of it,
-/// and the next start may erase that member's data.
-fn last_starts(
-    seen: &Snapshot,
-    ended: &[FailedRunLog],
+/// How the latest run of each crashed member ended, if there is a primary component. Only these
+/// logs show whether a member is ahead of that component, and the next start may erase that
+/// member's data.
+fn parse_last_starts(
+    snapshot: &Snapshot,
+    failed_runs: &[FailedRunLog],
 ) -> BTreeMap<Ordinal, Fact<Option<LastStart>>> {
-    if Groups::of(seen).primaries().next().is_none() {
+    if GaleraComponents::from_snapshot(snapshot)
+        .primary_components()
+        .next()
+        .is_none()
+    {
         return BTreeMap::new();
     }
-    let database = &seen.objects.stateful_set.layout.container;
-    let rests = |ended: &&FailedRunLog| {
-        ended.container == *database && seen.members[&ended.ordinal].files.known().is_err()
+
+    let database = &snapshot.objects.stateful_set.layout.server_container;
+    let is_stopped_server = |run_log: &&FailedRunLog| {
+        run_log.container == *database && snapshot.members[&run_log.ordinal].files.known().is_err()
     };
-    ended
+    failed_runs
         .iter()
-        .filter(rests)
-        .map(|ended| (ended.ordinal, ended.log.clone().map(|log| last_start(&log))))
+        .filter(is_stopped_server)
+        .map(|run_log| {
+            (
+                run_log.ordinal,
+                run_log.log.clone().map(|log| parse_last_start(&log)),
+            )
+        })
         .collect()
 }

@@ -1,4 +1,5 @@
-//! What manages a StatefulSet, and what its object reports. Optional facts, which delay no others.
+//! Observes which operator manages a StatefulSet, and what its `MariaDB` object reports. These are
+//! optional facts, which delay no others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,46 +7,56 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::task::JoinHandle;
 
-use super::depth::{joined, within};
+use super::options::{fact_within, join_fact_task};
 use crate::api::objects::{
-    BackupOwner, ByNamespace, OwnScope, Scope, get_operator_view, list_backup_runs, list_backups,
-    list_operator_views,
+    BackupOwner, ByNamespace, NamespaceScope, OwnedNamespaceScope, get_operator_view,
+    list_backup_runs, list_backups, list_operator_views,
 };
 use crate::api::{Api, groups, versions};
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{Owner, StatefulSet};
+use crate::model::kubernetes::{ControllerRef, StatefulSet};
 use crate::model::manager::Manager;
 use crate::model::names::Target;
-use crate::model::operator::{ApiGroup, BackupKind, BackupRun, OperatorBackup, OperatorView};
+use crate::model::operator::{
+    BackupKind, BackupRun, OperatorApiGroup, OperatorBackup, OperatorView,
+};
 use crate::model::operator_version::OperatorDeployment;
 
-/// The request for the `MariaDB` object with the name of the StatefulSet, in the current API group: the owner is not known yet.
+/// A running request for the `MariaDB` object with the name of the StatefulSet. It uses the current
+/// API group, because the owner is not known yet.
 pub struct ManagerLookup(JoinHandle<Fact<Option<OperatorView>>>);
 
 impl ManagerLookup {
-    pub fn ask(api: &Api, namespace: &str, name: &str) -> Self {
-        let (api, namespace, name) = (api.clone(), namespace.to_owned(), name.to_owned());
+    pub fn spawn(api: &Api, namespace: &str, name: &str) -> Self {
+        let api = api.clone();
+        let namespace = namespace.to_owned();
+        let name = name.to_owned();
         Self(tokio::spawn(async move {
-            get_operator_view(&api, ApiGroup::MariaDb, &namespace, &name).await
+            get_operator_view(&api, OperatorApiGroup::MariaDb, &namespace, &name).await
         }))
     }
 
-    /// The object. Waits up to `limit` from now.
+    /// Waits for the `MariaDB` object, up to `limit` from now.
     pub async fn wait(self, limit: Duration) -> Fact<Option<OperatorView>> {
-        within(limit, joined(self.0)).await
+        fact_within(limit, join_fact_task(self.0)).await
     }
 }
 
-/// What manages one StatefulSet. The object of the first round is not requested again; an older API group and backups are requested only
-/// if an owner reference names one.
-pub async fn of(api: &Api, set: &StatefulSet, asked: ManagerLookup, limit: Duration) -> Manager {
-    let scope = Scope::Namespace(&set.namespace);
-    let group = Manager::group_to_ask(set);
+/// Determines what manages one StatefulSet. The object of `lookup` is not requested again; an older
+/// API group and backups are requested only if an owner reference names one.
+pub async fn observe_manager(
+    api: &Api,
+    set: &StatefulSet,
+    lookup: ManagerLookup,
+    limit: Duration,
+) -> Manager {
+    let scope = NamespaceScope::Namespace(&set.namespace);
+    let group = Manager::lookup_api_group(set);
     let view = async {
         match group {
-            ApiGroup::MariaDb => asked.wait(limit).await,
+            OperatorApiGroup::MariaDb => lookup.wait(limit).await,
             older => {
-                within(
+                fact_within(
                     limit,
                     get_operator_view(api, older, &set.namespace, &set.name),
                 )
@@ -53,125 +64,153 @@ pub async fn of(api: &Api, set: &StatefulSet, asked: ManagerLookup, limit: Durat
             }
         }
     };
-    let around = |group| Box::pin(around(api, [group].into(), scope, limit));
-    let owned = async {
-        match set.owner.as_ref().and_then(Owner::operator) {
-            Some(group) => Some(around(group).await),
+
+    let read_context = |group| {
+        Box::pin(read_backups_and_deployments(
+            api,
+            [group].into(),
+            scope,
+            limit,
+        ))
+    };
+    let owner_context = async {
+        match set
+            .owner
+            .as_ref()
+            .and_then(ControllerRef::operator_api_group)
+        {
+            Some(group) => Some(read_context(group).await),
             None => None,
         }
     };
-    let (view, owned) = tokio::join!(view, owned);
-    let mut manager = Manager::of(set, view);
+    let (view, owner_context) = tokio::join!(view, owner_context);
+
+    let mut manager = Manager::detect(set, view);
     if let Manager::Operator(operator) = &mut manager {
-        let (backups, deployments) = match owned {
-            Some(owned) => owned,
+        let (backups, deployments) = match owner_context {
+            Some(context) => context,
             // The object only has the same name.
-            None => around(operator.group).await,
+            None => read_context(operator.group).await,
         };
-        operator.backups = backups.of(operator.group, &set.namespace, &operator.name);
+        operator.backups =
+            backups.backups_of_cluster(operator.group, &set.namespace, &operator.name);
         operator.deployments = deployments;
     }
     manager
 }
 
-/// Requests that are sent only if there is an operator of these API groups.
-async fn around(
+/// Reads the backups and the Deployments of the operators of these API groups. It sends no request
+/// if there are none.
+async fn read_backups_and_deployments(
     api: &Api,
-    groups: BTreeSet<ApiGroup>,
-    scope: Scope<'_>,
+    groups: BTreeSet<OperatorApiGroup>,
+    scope: NamespaceScope<'_>,
     limit: Duration,
-) -> (Backups, Deployments) {
+) -> (OperatorBackups, OperatorDeployments) {
     tokio::join!(
-        Backups::list(api, groups.clone(), scope, limit),
-        deployments(api, &groups, limit)
+        OperatorBackups::list(api, groups.clone(), scope, limit),
+        read_operator_deployments(api, &groups, limit)
     )
 }
 
-/// The Deployments of the operators of these API groups. Only those of mariadb-operator itself have a known label.
-async fn deployments(api: &Api, groups: &BTreeSet<ApiGroup>, limit: Duration) -> Deployments {
-    if groups.iter().all(|group| *group == ApiGroup::Enterprise) {
+/// The Deployments of the operators of these API groups. Only those of mariadb-operator itself have
+/// a known label.
+async fn read_operator_deployments(
+    api: &Api,
+    groups: &BTreeSet<OperatorApiGroup>,
+    limit: Duration,
+) -> OperatorDeployments {
+    if groups
+        .iter()
+        .all(|group| *group == OperatorApiGroup::Enterprise)
+    {
         return Fact::Unknown(Why::NotAsked);
     }
-    within(limit, versions::operators(api)).await
+    fact_within(limit, versions::list_operator_deployments(api)).await
 }
 
-type Deployments = Fact<Vec<OperatorDeployment>>;
+type OperatorDeployments = Fact<Vec<OperatorDeployment>>;
 
 /// The `MariaDB` objects of one API group.
-type Views = Fact<ByNamespace<OperatorView>>;
+type OperatorViews = Fact<ByNamespace<OperatorView>>;
 
 /// Requests for the `MariaDB` objects of many StatefulSets, in the current API group.
-pub struct AskedAll {
-    today: JoinHandle<Views>,
-    /// Where to look for objects without a StatefulSet: no owner reference names their API group.
-    served: Option<JoinHandle<Fact<BTreeSet<ApiGroup>>>>,
+pub struct ManagersLookup {
+    current_views: JoinHandle<OperatorViews>,
+    /// The served API groups, in which to look for objects without a StatefulSet: no owner
+    /// reference names their group.
+    served: Option<JoinHandle<Fact<BTreeSet<OperatorApiGroup>>>>,
 }
 
 /// The `MariaDB` objects of many StatefulSets.
-pub struct Managers {
-    views: BTreeMap<ApiGroup, Views>,
-    served: Fact<BTreeSet<ApiGroup>>,
-    backups: Backups,
-    deployments: Deployments,
+pub struct ObservedManagers {
+    views: BTreeMap<OperatorApiGroup, OperatorViews>,
+    served: Fact<BTreeSet<OperatorApiGroup>>,
+    backups: OperatorBackups,
+    deployments: OperatorDeployments,
 }
 
-impl AskedAll {
-    /// `unmade`: include objects without a StatefulSet.
-    pub fn ask(api: &Api, scope: Scope<'_>, unmade: bool) -> Self {
-        let (own, scope) = (api.clone(), OwnScope::from(scope));
-        let today =
-            tokio::spawn(
-                async move { list_operator_views(&own, ApiGroup::MariaDb, scope.get()).await },
-            );
+impl ManagersLookup {
+    /// Sends the requests. With `include_without_stateful_set`, it also discovers the served API
+    /// groups.
+    pub fn spawn(api: &Api, scope: NamespaceScope<'_>, include_without_stateful_set: bool) -> Self {
+        let task_api = api.clone();
+        let scope = OwnedNamespaceScope::from(scope);
+        let current_views = tokio::spawn(async move {
+            list_operator_views(&task_api, OperatorApiGroup::MariaDb, scope.as_scope()).await
+        });
         let api = api.clone();
         Self {
-            today,
-            served: unmade.then(|| tokio::spawn(async move { groups::of_operators(&api).await })),
+            current_views,
+            served: include_without_stateful_set
+                .then(|| tokio::spawn(async move { groups::discover_operator_groups(&api).await })),
         }
     }
 
-    /// Waits for the objects, and requests those of other API groups that the StatefulSets name as owners. The number of lists does not
-    /// depend on the number of StatefulSets.
+    /// Waits for the objects, and requests those of other API groups that the StatefulSets name as
+    /// owners. The number of lists does not depend on the number of StatefulSets.
     pub async fn wait(
         self,
         api: &Api,
-        owners: BTreeSet<ApiGroup>,
-        scope: Scope<'_>,
+        owners: BTreeSet<OperatorApiGroup>,
+        scope: NamespaceScope<'_>,
         limit: Duration,
-    ) -> Managers {
-        let is_older = |group: &ApiGroup| *group != ApiGroup::MariaDb;
-        let of = |group| async move {
+    ) -> ObservedManagers {
+        let is_older = |group: &OperatorApiGroup| *group != OperatorApiGroup::MariaDb;
+        let list_group = |group| async move {
             (
                 group,
-                within(limit, list_operator_views(api, group, scope)).await,
+                fact_within(limit, list_operator_views(api, group, scope)).await,
             )
         };
-        let owned = join_all(owners.iter().copied().filter(is_older).map(of));
+        let owned = join_all(owners.iter().copied().filter(is_older).map(list_group));
         let others = async {
             let Some(served) = self.served else {
                 return (Fact::Unknown(Why::NotAsked), Vec::new());
             };
-            let served = within(limit, joined(served)).await;
+            let served = fact_within(limit, join_fact_task(served)).await;
             let others = served
                 .known()
                 .into_iter()
                 .flatten()
                 .copied()
                 .filter(|group| is_older(group) && !owners.contains(group));
-            let others = join_all(others.map(of)).await;
+            let others = join_all(others.map(list_group)).await;
             (served, others)
         };
-        let (today, owned, (served, others), (backups, deployments)) = tokio::join!(
-            within(limit, joined(self.today)),
+
+        let (current_views, owned, (served, others), (backups, deployments)) = tokio::join!(
+            fact_within(limit, join_fact_task(self.current_views)),
             owned,
             others,
-            around(api, owners.clone(), scope, limit)
+            read_backups_and_deployments(api, owners.clone(), scope, limit)
         );
+
         let views = owned
             .into_iter()
             .chain(others)
-            .chain([(ApiGroup::MariaDb, today)]);
-        Managers {
+            .chain([(OperatorApiGroup::MariaDb, current_views)]);
+        ObservedManagers {
             views: views.collect(),
             served,
             backups,
@@ -180,31 +219,37 @@ impl AskedAll {
     }
 }
 
-impl Managers {
+impl ObservedManagers {
     /// What manages one of the StatefulSets.
-    pub fn of(&self, set: &StatefulSet) -> Manager {
-        let view = match self.views.get(&Manager::group_to_ask(set)) {
+    pub fn manager_of(&self, set: &StatefulSet) -> Manager {
+        let view = match self.views.get(&Manager::lookup_api_group(set)) {
             Some(Fact::Known(found)) => {
-                let here = found.get(&set.namespace).into_iter().flatten();
-                Fact::Known(here.into_iter().find(|view| view.name == set.name).cloned())
+                let in_namespace = found.get(&set.namespace).into_iter().flatten();
+                Fact::Known(
+                    in_namespace
+                        .into_iter()
+                        .find(|view| view.name == set.name)
+                        .cloned(),
+                )
             }
             Some(Fact::Unknown(why)) => Fact::Unknown(why.clone()),
             None => Fact::Unknown(Why::NotAsked),
         };
-        let mut manager = Manager::of(set, view);
+
+        let mut manager = Manager::detect(set, view);
         if let Manager::Operator(operator) = &mut manager {
-            operator.backups = self
-                .backups
-                .of(operator.group, &set.namespace, &operator.name);
-            if operator.group != ApiGroup::Enterprise {
+            operator.backups =
+                self.backups
+                    .backups_of_cluster(operator.group, &set.namespace, &operator.name);
+            if operator.group != OperatorApiGroup::Enterprise {
                 operator.deployments.clone_from(&self.deployments);
             }
         }
         manager
     }
 
-    /// The objects without a StatefulSet in `sets`.
-    pub fn unmade(&self, sets: &BTreeSet<Target>) -> Vec<OperatorView> {
+    /// The `MariaDB` objects whose StatefulSet is not in `sets`.
+    pub fn views_without_stateful_set(&self, sets: &BTreeSet<Target>) -> Vec<OperatorView> {
         let views = self
             .views
             .values()
@@ -220,8 +265,9 @@ impl Managers {
         views.filter(|view| !has_set(view)).cloned().collect()
     }
 
-    /// Why the list may be incomplete. An API group that is not served has no objects.
-    pub fn unlisted(&self) -> Option<Why> {
+    /// Why the list of `MariaDB` objects may be incomplete. An API group that is not served is no
+    /// reason, because it has no objects.
+    pub fn incomplete_reason(&self) -> Option<Why> {
         match &self.served {
             Fact::Unknown(why) => Some(why.clone()),
             Fact::Known(served) => served
@@ -232,26 +278,32 @@ impl Managers {
 }
 
 /// The API groups of the operators that own these StatefulSets.
-pub fn owners<'a>(sets: impl IntoIterator<Item = &'a StatefulSet>) -> BTreeSet<ApiGroup> {
+pub fn owner_groups<'a>(
+    sets: impl IntoIterator<Item = &'a StatefulSet>,
+) -> BTreeSet<OperatorApiGroup> {
     sets.into_iter()
-        .filter_map(|set| set.owner.as_ref().and_then(Owner::operator))
+        .filter_map(|set| {
+            set.owner
+                .as_ref()
+                .and_then(ControllerRef::operator_api_group)
+        })
         .collect()
 }
 
-type Listed = Fact<ByNamespace<(String, OperatorBackup)>>;
+type BackupsByNamespace = Fact<ByNamespace<(String, OperatorBackup)>>;
 
-/// Backups of some API groups, and the Jobs of all.
-struct Backups {
-    listed: BTreeMap<ApiGroup, [Listed; 2]>,
+/// The operator's backups in some API groups, and the Jobs that ran them.
+struct OperatorBackups {
+    listed: BTreeMap<OperatorApiGroup, [BackupsByNamespace; 2]>,
     runs: Fact<ByNamespace<(BackupOwner, BackupRun)>>,
 }
 
-impl Backups {
-    /// Without API groups, no request is sent.
+impl OperatorBackups {
+    /// Lists the backups of these API groups, and their Jobs. Without groups, no request is sent.
     async fn list(
         api: &Api,
-        groups: BTreeSet<ApiGroup>,
-        scope: Scope<'_>,
+        groups: BTreeSet<OperatorApiGroup>,
+        scope: NamespaceScope<'_>,
         limit: Duration,
     ) -> Self {
         if groups.is_empty() {
@@ -261,14 +313,14 @@ impl Backups {
             };
         }
         let of_group = |group| async move {
-            let kind = |kind| within(limit, list_backups(api, group, kind, scope));
+            let kind = |kind| fact_within(limit, list_backups(api, group, kind, scope));
             let (logical, physical) =
                 tokio::join!(kind(BackupKind::Logical), kind(BackupKind::Physical));
             (group, [logical, physical])
         };
         let (listed, runs) = tokio::join!(
             join_all(groups.into_iter().map(of_group)),
-            within(limit, list_backup_runs(api, scope))
+            fact_within(limit, list_backup_runs(api, scope))
         );
         Self {
             listed: listed.into_iter().collect(),
@@ -277,40 +329,46 @@ impl Backups {
     }
 
     /// The backups of one cluster with their runs.
-    fn of(&self, group: ApiGroup, namespace: &str, cluster: &str) -> Fact<Vec<OperatorBackup>> {
-        let mut own = Vec::new();
+    fn backups_of_cluster(
+        &self,
+        group: OperatorApiGroup,
+        namespace: &str,
+        cluster: &str,
+    ) -> Fact<Vec<OperatorBackup>> {
+        let mut cluster_backups = Vec::new();
         for listed in self.listed.get(&group).into_iter().flatten() {
             match listed {
                 Fact::Unknown(why) => return Fact::Unknown(why.clone()),
                 Fact::Known(found) => {
-                    let here = found
+                    let in_namespace = found
                         .get(namespace)
                         .into_iter()
                         .flatten()
-                        .filter(|(of, _)| of == cluster);
-                    own.extend(here.map(|(_, backup)| OperatorBackup {
-                        runs: self.runs(namespace, backup),
+                        .filter(|(owner_name, _)| owner_name == cluster);
+                    cluster_backups.extend(in_namespace.map(|(_, backup)| OperatorBackup {
+                        runs: self.runs_of_backup(namespace, backup),
                         ..backup.clone()
                     }));
                 }
             }
         }
+
         if self.listed.contains_key(&group) {
-            Fact::Known(own)
+            Fact::Known(cluster_backups)
         } else {
             Fact::Unknown(Why::NotAsked)
         }
     }
 
-    fn runs(&self, namespace: &str, backup: &OperatorBackup) -> Fact<Vec<BackupRun>> {
+    fn runs_of_backup(&self, namespace: &str, backup: &OperatorBackup) -> Fact<Vec<BackupRun>> {
         match &self.runs {
             Fact::Known(found) => {
-                let here = found
+                let in_namespace = found
                     .get(namespace)
                     .into_iter()
                     .flatten()
-                    .filter(|(owner, _)| owner.is(backup));
-                Fact::Known(here.map(|(_, run)| run.clone()).collect())
+                    .filter(|(owner, _)| owner.refers_to(backup));
+                Fact::Known(in_namespace.map(|(_, run)| run.clone()).collect())
             }
             Fact::Unknown(why) => Fact::Unknown(why.clone()),
         }

@@ -1,34 +1,34 @@
-//! The pods of a StatefulSet, and one exec in each of them.
+//! Selects the pods of a StatefulSet, and checks each with one exec.
 
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
-use crate::api::exec::{ExecEnd, exec_until};
+use crate::api::exec::{ExecOutcome, exec_until_line};
 use crate::api::objects::OwnedPod;
-use crate::api::script::LOADER;
+use crate::api::script::SCRIPT_LOADER_ARGV;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::depth::Depth;
-use super::probe::{self, END, Observations, Sample};
+use super::options::ObserveOptions;
+use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 
 /// The limit for the output of one check, which has a few kilobytes.
-const MAX_OUTPUT: usize = 1 << 20;
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
-pub(super) fn is_of(set: &StatefulSet, pod: &OwnedPod) -> bool {
-    pod.controller.as_ref() == Some(&set.uid)
+pub(super) fn is_owned_by(set: &StatefulSet, pod: &OwnedPod) -> bool {
+    pod.controller_uid.as_ref() == Some(&set.uid)
 }
 
-pub(super) fn pods_of(set: &StatefulSet, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
-    pods.filter_map(|pod| pod.of(set))
+pub(super) fn owned_pods(set: &StatefulSet, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
+    pods.filter_map(|pod| pod.into_member_of(set))
         .map(|(_, pod)| pod)
         .collect()
 }
 
-pub(super) fn nodes_of(snapshot: &Snapshot) -> Vec<String> {
+pub(super) fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
     let names = snapshot
         .members
         .values()
@@ -42,31 +42,33 @@ pub(super) fn nodes_of(snapshot: &Snapshot) -> Vec<String> {
 /// Checks every member whose database container runs, in parallel as far as `permits` allow.
 pub(super) async fn observe_members(
     api: &Api,
-    seen: &Snapshot,
-    depth: Depth,
+    snapshot: &Snapshot,
+    depth: ObserveOptions,
     permits: Option<&Semaphore>,
-) -> Vec<(Ordinal, Sample)> {
-    if !depth.exec {
+) -> Vec<(Ordinal, PodSample)> {
+    if !depth.should_exec {
         return Vec::new();
     }
-    let layout = &seen.objects.stateful_set.layout;
-    let script = probe::script_with(
+
+    let layout = &snapshot.objects.stateful_set.layout;
+    let script = probe::probe_script_with_password(
         layout,
-        Observations::Once,
+        ProbeMode::Once,
         api.password().map(Password::reveal),
     );
-    let checks = seen
+
+    let checks = snapshot
         .members
         .iter()
         .filter(|(_, member)| member.server == Fact::Unknown(Why::NotAsked))
         .map(|(ordinal, member)| {
             let pod = PodRef {
-                namespace: seen.target.namespace.clone(),
+                namespace: snapshot.target.namespace.clone(),
                 name: member
                     .pod
                     .as_ref()
-                    .map_or_else(|| seen.pod_name(*ordinal), |pod| pod.name.clone()),
-                container: layout.container.clone(),
+                    .map_or_else(|| snapshot.pod_name(*ordinal), |pod| pod.name.clone()),
+                container: layout.server_container.clone(),
             };
             let script = script.as_bytes();
             async move {
@@ -75,41 +77,46 @@ pub(super) async fn observe_members(
                     Some(permits) => permits.acquire().await.ok(),
                     None => None,
                 };
-                (*ordinal, check(api, &pod, script, depth).await)
+                (*ordinal, sample_pod(api, &pod, script, depth).await)
             }
         });
     join_all(checks).await
 }
 
-pub(super) async fn check(api: &Api, pod: &PodRef, script: &[u8], depth: Depth) -> Sample {
-    let asked = depth.clock.now();
-    match exec_until(
+pub(super) async fn sample_pod(
+    api: &Api,
+    pod: &PodRef,
+    script: &[u8],
+    depth: ObserveOptions,
+) -> PodSample {
+    let requested_at = depth.clock.now();
+    match exec_until_line(
         api,
         pod,
-        &LOADER,
+        &SCRIPT_LOADER_ARGV,
         script,
-        END,
+        SAMPLE_END_LINE,
         depth.pod_timeout,
-        MAX_OUTPUT,
+        MAX_OUTPUT_BYTES,
     )
     .await
     {
-        ExecEnd::Complete { stdout }
-        | ExecEnd::Exited {
+        ExecOutcome::OutputComplete { stdout }
+        | ExecOutcome::Exited {
             code: 0, stdout, ..
-        } => probe::read(&stdout, asked),
-        ExecEnd::Exited { code, stderr, .. } => {
-            let said = String::from_utf8_lossy(&stderr);
-            Sample::unknown(&Why::Failed(format!(
+        } => probe::parse_sample(&stdout, requested_at),
+        ExecOutcome::Exited { code, stderr, .. } => {
+            let stderr_text = String::from_utf8_lossy(&stderr);
+            PodSample::unknown(&Why::Failed(format!(
                 "the check of the pod ended with exit code {code}: {}",
-                said.trim()
+                stderr_text.trim()
             )))
         }
-        ExecEnd::Refused(why) | ExecEnd::Lost(why) => Sample::unknown(&why),
+        ExecOutcome::NotRun(why) | ExecOutcome::MayHaveRun(why) => PodSample::unknown(&why),
     }
 }
 
-pub(super) fn take(snapshot: &mut Snapshot, samples: Vec<(Ordinal, Sample)>) {
+pub(super) fn apply_samples(snapshot: &mut Snapshot, samples: Vec<(Ordinal, PodSample)>) {
     for (ordinal, sample) in samples {
         if let Some(member) = snapshot.members.get_mut(&ordinal) {
             member.server = sample.server;

@@ -12,217 +12,277 @@ mod assemble;
 mod binary_logs;
 mod bootstrap_node;
 mod certificate;
+mod claim_nodes;
 pub mod cron_jobs;
-mod depth;
 mod extras;
 mod fleet;
 mod jobs;
 mod journals;
 mod logs;
-mod lost;
 mod manager;
 mod members;
+mod options;
 mod outside;
 mod server;
-mod unmade;
+mod without_stateful_set;
 
 use futures::future::{join, join3, join4, try_join};
 
 use crate::api::Api;
-use crate::api::objects::{Pods, Scope, get_stateful_set, list_pods};
-use crate::failure::{Failure, Kind};
+use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
+use crate::failure::{Failure, FailureKind};
 use crate::model::kubernetes::VolumeSource;
 use crate::model::manager::Manager;
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::topology::needs_recorded_primary;
-use crate::model::unmade::Unmade;
+use crate::model::uncreated_cluster::UncreatedCluster;
 
-pub use binary_logs::{binary_logs, every_binary_log};
-pub use bootstrap_node::bootstrap_node;
-pub use datadirs::{catch, datadirs, homes, in_logs};
-pub use depth::{Depth, within};
+pub use binary_logs::{add_all_binlog_starts, add_binlog_starts};
+pub use bootstrap_node::add_bootstrap_node;
+pub use claim_nodes::{add_claim_nodes, add_claim_nodes_if_unschedulable};
+pub use datadirs::{
+    find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
+};
 pub use extras::add_node;
-pub use fleet::{Fleet, clusters, fleet};
-pub use lost::{nodes_of_claims, nodes_of_waiting_pods};
-pub use outside::outside_members;
+pub use fleet::{Fleet, observe_clusters, observe_fleet};
+pub use options::{ObserveOptions, fact_within};
+pub use outside::observe_outside_members;
 
-use extras::Extras;
-use journals::Journals;
-use members::{nodes_of, observe_members, pods_of, take};
+use extras::OptionalObjectRequests;
+use journals::ListedJournals;
+use members::{apply_samples, member_node_names, observe_members, owned_pods};
 
-/// The ordinals whose pods are listed before the StatefulSet is read: enough for nearly every cluster.
+/// The ordinals whose pods are listed before the StatefulSet is read: enough for nearly every
+/// cluster.
 const LIKELY_ORDINALS: std::ops::Range<u32> = 0..9;
 
-/// What exists under a name.
+/// What a cluster's name refers to: a cluster, or a `MariaDB` object that has no StatefulSet.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Found {
+pub enum ObservedTarget {
     Cluster(Box<Snapshot>),
-    Unmade(Box<Unmade>),
+    WithoutStatefulSet(Box<UncreatedCluster>),
 }
 
-/// The cluster that the user named, in the current namespace.
+/// Observes the cluster that the user named, in the current namespace.
 ///
 /// # Errors
-/// Those of [`cluster`]; `mariadb/NAME` names a StatefulSet without a `MariaDB` object.
-pub async fn named(api: &Api, name: &TargetName, depth: Depth) -> Result<Snapshot, Failure> {
+/// Those of [`observe_cluster`]; or `mariadb/NAME` names a StatefulSet without a `MariaDB` object.
+pub async fn observe_named_cluster(
+    api: &Api,
+    name: &TargetName,
+    depth: ObserveOptions,
+) -> Result<Snapshot, Failure> {
     let target = Target {
         namespace: api.namespace().to_owned(),
         name: name.name().to_owned(),
     };
-    let seen = cluster(api, &target, depth).await?;
-    is_of_kind(name, &seen)?;
-    Ok(seen)
+    let snapshot = observe_cluster(api, &target, depth).await?;
+    ensure_kind_matches(name, &snapshot)?;
+    Ok(snapshot)
 }
 
-/// The same for commands that accept a `MariaDB` object without a StatefulSet.
-///
-/// # Errors
-/// Those of [`named`]; only `sts/NAME` requires a StatefulSet.
-pub async fn found(api: &Api, name: &TargetName, depth: Depth) -> Result<Found, Failure> {
+/// Like [`observe_named_cluster`], but also accepts a `MariaDB` object without a StatefulSet,
+/// unless the name is `sts/NAME`. Also reads the journal and the last scheduled backup.
+pub async fn observe_named_target(
+    api: &Api,
+    name: &TargetName,
+    depth: ObserveOptions,
+) -> Result<ObservedTarget, Failure> {
     let target = Target {
         namespace: api.namespace().to_owned(),
         name: name.name().to_owned(),
     };
-    let journals = Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout);
-    let scheduled = cron_jobs::last_scheduled_backup(api, &target, depth.pod_timeout);
+
+    let journals = ListedJournals::list(
+        api,
+        NamespaceScope::Namespace(&target.namespace),
+        depth.pod_timeout,
+    );
+    let scheduled = cron_jobs::read_last_scheduled_backup(api, &target, depth.pod_timeout);
     let observed = Box::pin(observe_one(api, &target, depth));
     let (found, journals, scheduled) = join3(observed, journals, scheduled).await;
     let mut found = found?;
-    if let Found::Cluster(seen) = &mut found {
-        journals.share(seen);
-        seen.objects.scheduled_backup = scheduled;
-        Box::pin(nodes_of_waiting_pods(api, seen, depth)).await;
+
+    if let ObservedTarget::Cluster(snapshot) = &mut found {
+        journals.add_to_snapshot(snapshot);
+        snapshot.objects.scheduled_backup = scheduled;
+        Box::pin(add_claim_nodes_if_unschedulable(api, snapshot, depth)).await;
     }
+
     match (&found, name) {
-        (Found::Cluster(seen), _) => is_of_kind(name, seen)?,
-        (Found::Unmade(unmade), TargetName::StatefulSet(_)) => {
-            return Err(unmade::no_cluster(unmade));
+        (ObservedTarget::Cluster(snapshot), _) => ensure_kind_matches(name, snapshot)?,
+        (ObservedTarget::WithoutStatefulSet(unmade), TargetName::StatefulSet(_)) => {
+            return Err(without_stateful_set::missing_stateful_set_failure(unmade));
         }
-        (Found::Unmade(_), _) => {}
+        (ObservedTarget::WithoutStatefulSet(_), _) => {}
     }
+
     Ok(found)
 }
 
-/// Whether the cluster is of the kind that the user named.
-///
-/// # Errors
-/// `mariadb/NAME` names a StatefulSet without a `MariaDB` object.
-pub fn is_of_kind(name: &TargetName, seen: &Snapshot) -> Result<(), Failure> {
-    match (name, &seen.objects.manager) {
+/// Fails if the user wrote `mariadb/NAME`, but the StatefulSet of that name has no `MariaDB`
+/// object.
+pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(), Failure> {
+    match (name, &snapshot.objects.manager) {
         (TargetName::MariaDb(name), Manager::StatefulSet) => {
-            let namespace = &seen.target.namespace;
+            let namespace = &snapshot.target.namespace;
             let message = format!(
                 "no MariaDB {name} is seen in namespace {namespace}, only a StatefulSet of that name"
             );
-            Err(Failure::new(Kind::NotFound, message)
+            Err(Failure::new(FailureKind::NotFound, message)
                 .hint(format!("name the StatefulSet instead: sts/{name}")))
         }
         _ => Ok(()),
     }
 }
 
-/// One cluster: two rounds of requests, each in parallel.
+/// Observes one cluster, in two rounds of parallel requests.
 ///
 /// # Errors
-/// The StatefulSet or its pods cannot be read. Everything else that cannot be read is an unknown fact.
-pub async fn cluster(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
-    let mut seen = without_journal(api, target, depth).await?;
-    if needs_recorded_primary(&seen) {
-        let scope = Scope::Namespace(&target.namespace);
-        let journals = Box::pin(Journals::list(api, scope, depth.pod_timeout)).await;
-        seen.objects.recorded_primary = journals.recorded_primary(&seen);
+/// The StatefulSet or its pods cannot be read. Everything else that cannot be read is an unknown
+/// fact.
+pub async fn observe_cluster(
+    api: &Api,
+    target: &Target,
+    depth: ObserveOptions,
+) -> Result<Snapshot, Failure> {
+    let mut snapshot = observe_without_journal(api, target, depth).await?;
+    if needs_recorded_primary(&snapshot) {
+        let scope = NamespaceScope::Namespace(&target.namespace);
+        let journals = Box::pin(ListedJournals::list(api, scope, depth.pod_timeout)).await;
+        snapshot.objects.recorded_primary = journals.recorded_primary(&snapshot);
     }
-    Ok(seen)
+    Ok(snapshot)
 }
 
-async fn without_journal(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
+async fn observe_without_journal(
+    api: &Api,
+    target: &Target,
+    depth: ObserveOptions,
+) -> Result<Snapshot, Failure> {
     match Box::pin(observe_one(api, target, depth)).await? {
-        Found::Cluster(seen) => Ok(*seen),
-        Found::Unmade(unmade) => Err(unmade::no_cluster(&unmade)),
+        ObservedTarget::Cluster(snapshot) => Ok(*snapshot),
+        ObservedTarget::WithoutStatefulSet(unmade) => {
+            Err(without_stateful_set::missing_stateful_set_failure(&unmade))
+        }
     }
 }
 
-/// One cluster with its journal.
-///
-/// # Errors
-/// Those of [`cluster`].
-pub async fn with_journal(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
-    let journals = Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout);
-    let (seen, journals) = join(without_journal(api, target, depth), journals).await;
-    let mut seen = seen?;
-    journals.share(&mut seen);
-    Ok(seen)
+/// Like [`observe_cluster`], but always reads the journal, too.
+pub async fn observe_with_journal(
+    api: &Api,
+    target: &Target,
+    depth: ObserveOptions,
+) -> Result<Snapshot, Failure> {
+    let journals = ListedJournals::list(
+        api,
+        NamespaceScope::Namespace(&target.namespace),
+        depth.pod_timeout,
+    );
+    let (snapshot, journals) = join(observe_without_journal(api, target, depth), journals).await;
+    let mut snapshot = snapshot?;
+    journals.add_to_snapshot(&mut snapshot);
+    Ok(snapshot)
 }
 
-/// Its future is large: callers box it.
-async fn observe_one(api: &Api, target: &Target, depth: Depth) -> Result<Found, Failure> {
-    let scope = Scope::Namespace(&target.namespace);
-    let extras = Extras::ask(api, scope);
-    let asked = manager::ManagerLookup::ask(api, &target.namespace, &target.name);
-    let likely = Pods::Ordinals {
+/// Observes one cluster, or its `MariaDB` object if it has no StatefulSet. The future is large, so
+/// callers box it.
+async fn observe_one(
+    api: &Api,
+    target: &Target,
+    depth: ObserveOptions,
+) -> Result<ObservedTarget, Failure> {
+    let scope = NamespaceScope::Namespace(&target.namespace);
+    let extras = OptionalObjectRequests::spawn(api, scope);
+    let manager_lookup = manager::ManagerLookup::spawn(api, &target.namespace, &target.name);
+    let likely_pods = PodFilter::Ordinals {
         set: &target.name,
         ordinals: LIKELY_ORDINALS,
     };
-    let needed = try_join(
+
+    let required = try_join(
         get_stateful_set(api, &target.namespace, &target.name),
-        list_pods(api, scope, &likely),
+        list_pods(api, scope, &likely_pods),
     )
     .await;
-    let (set, listed) = match needed {
-        Ok(needed) => needed,
-        Err(failure) if failure.kind == Kind::NotFound => {
-            let today = asked.wait(depth.pod_timeout).await;
-            return Box::pin(unmade::instead(api, target, today, failure, depth))
-                .await
-                .map(|unmade| Found::Unmade(Box::new(unmade)));
+    let (set, listed) = match required {
+        Ok(required) => required,
+        Err(failure) if failure.kind == FailureKind::NotFound => {
+            let current_view = manager_lookup.wait(depth.pod_timeout).await;
+            return Box::pin(without_stateful_set::find_mariadb_object(
+                api,
+                target,
+                current_view,
+                failure,
+                depth,
+            ))
+            .await
+            .map(|unmade| ObservedTarget::WithoutStatefulSet(Box::new(unmade)));
         }
         Err(failure) => return Err(failure),
     };
-    let mut pods = pods_of(&set, listed.into_values().flatten());
+
+    let mut pods = owned_pods(&set, listed.into_values().flatten());
     if set
-        .wanted()
+        .desired_ordinals()
         .any(|ordinal| !LIKELY_ORDINALS.contains(&ordinal.0))
     {
-        let wanted = Pods::Ordinals {
+        let wanted = PodFilter::Ordinals {
             set: &target.name,
-            ordinals: set.start..set.start.saturating_add(set.replicas),
+            ordinals: set.start_ordinal..set.start_ordinal.saturating_add(set.replicas),
         };
         let more = list_pods(api, scope, &wanted).await?;
-        pods.extend(pods_of(&set, more.into_values().flatten()));
+        pods.extend(owned_pods(&set, more.into_values().flatten()));
     }
-    let mut snapshot = assemble::snapshot(set, pods, depth.clock.now());
+
+    let mut snapshot = assemble::initial_snapshot(set, pods, depth.clock.now());
     // The execs come first: they reuse the connections of the first round.
-    let nodes: Vec<String> = nodes_of(&snapshot);
+    let nodes: Vec<String> = member_node_names(&snapshot);
     let limit = depth.pod_timeout;
-    let (samples, nodes, manager, ended) = join4(
+    let (samples, nodes, manager, failed_runs) = join4(
         observe_members(api, &snapshot, depth, None),
-        extras::nodes(api, nodes, limit),
-        Box::pin(manager::of(
+        extras::read_nodes(api, nodes, limit),
+        Box::pin(manager::observe_manager(
             api,
             &snapshot.objects.stateful_set,
-            asked,
+            manager_lookup,
             limit,
         )),
-        logs::of_failed_runs(api, &snapshot, limit, None),
+        logs::read_failed_run_logs(api, &snapshot, limit, None),
     )
     .await;
-    take(&mut snapshot, samples);
-    Box::pin(logs::tell(api, &mut snapshot, ended, limit, None)).await;
-    extras.wait(limit).await.share(&mut snapshot);
+
+    apply_samples(&mut snapshot, samples);
+    Box::pin(logs::add_failure_reasons(
+        api,
+        &mut snapshot,
+        failed_runs,
+        limit,
+        None,
+    ))
+    .await;
+    extras.wait(limit).await.add_to_snapshot(&mut snapshot);
     snapshot.objects.nodes = nodes;
     snapshot.objects.manager = manager;
+
     let layout = &mut snapshot.objects.stateful_set.layout;
-    if layout.node.is_none()
+    if layout.pinned_node.is_none()
         && layout
             .mounts
             .iter()
             .any(|mount| matches!(mount.source, VolumeSource::HostPath(_)))
     {
-        layout.node = extras::only_node(api, limit).await;
+        layout.pinned_node = extras::only_node_name(api, limit).await;
     }
-    Box::pin(jobs::tell(api, &mut snapshot, limit)).await;
-    Box::pin(binary_logs::if_in_doubt(api, &mut snapshot, depth)).await;
-    Ok(Found::Cluster(Box::new(snapshot)))
+
+    Box::pin(jobs::add_failing_jobs(api, &mut snapshot, limit)).await;
+    Box::pin(binary_logs::add_binlog_starts_if_needed(
+        api,
+        &mut snapshot,
+        depth,
+    ))
+    .await;
+    Ok(ObservedTarget::Cluster(Box::new(snapshot)))
 }

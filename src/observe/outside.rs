@@ -6,24 +6,26 @@ use futures::future::join_all;
 
 use crate::api::Api;
 use crate::api::neighbours::list_neighbours;
-use crate::api::objects::Scope;
-use crate::decide::operation::bootstrap::bootstrap_name;
+use crate::api::objects::NamespaceScope;
+use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
 use crate::failure::Failure;
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::{Neighbours, OtherSet, Outside};
+use crate::model::outside::{NamespaceObjects, OtherStatefulSet, OutsideMembers};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
-use super::journals::Journals;
-use super::{Depth, bootstrap_node, datadirs};
+use super::journals::ListedJournals;
+use super::{ObserveOptions, add_bootstrap_node, observe_datadirs};
 
-/// Finds the outside members of the cluster in `home`, and checks those in other StatefulSets.
-///
-/// # Errors
-/// The StatefulSet `home` cannot be read.
-pub async fn outside_members(api: &Api, home: &Target, depth: Depth) -> Result<Outside, Failure> {
+/// Finds the members of a Galera cluster that are outside the StatefulSet `home`, and checks those
+/// in other StatefulSets. Fails if `home` cannot be read.
+pub async fn observe_outside_members(
+    api: &Api,
+    home: &Target,
+    depth: ObserveOptions,
+) -> Result<OutsideMembers, Failure> {
     let neighbours = Box::pin(list_neighbours(api, home)).await?;
-    let links = neighbours.links_of(home);
+    let links = neighbours.find_cluster_links(home);
 
     let targets: Vec<&Target> = links.sets.keys().chain(&links.presumed_sets).collect();
     let checks = targets
@@ -31,21 +33,23 @@ pub async fn outside_members(api: &Api, home: &Target, depth: Depth) -> Result<O
         .map(|target| Box::pin(check_other_set(api, target, &neighbours, depth)));
     let snapshots = join_all(checks).await;
 
-    let mut outside = Outside {
-        sets: Vec::new(),
+    let mut outside = OutsideMembers {
+        other_sets: Vec::new(),
         unknown_hosts: links.unknown_hosts.clone(),
-        arbitrators: links.arbitrators,
+        arbitrator_count: links.arbitrator_count,
     };
     for (target, snapshot) in targets.into_iter().zip(snapshots) {
         match snapshot {
-            Ok(snapshot) if may_run_galera(&snapshot) => outside.sets.push(OtherSet {
-                snapshot,
-                is_presumed: links.presumed_sets.contains(target),
-                is_named: links
-                    .sets
-                    .get(target)
-                    .is_some_and(|hosts| !hosts.is_empty()),
-            }),
+            Ok(snapshot) if may_run_galera(&snapshot) => {
+                outside.other_sets.push(OtherStatefulSet {
+                    snapshot,
+                    is_presumed: links.presumed_sets.contains(target),
+                    is_in_cluster_address: links
+                        .sets
+                        .get(target)
+                        .is_some_and(|hosts| !hosts.is_empty()),
+                });
+            }
             Ok(_) => {}
             Err(_) => {
                 let hosts = links.sets.get(target).filter(|hosts| !hosts.is_empty());
@@ -61,7 +65,7 @@ pub async fn outside_members(api: &Api, home: &Target, depth: Depth) -> Result<O
 
 fn may_run_galera(snapshot: &Snapshot) -> bool {
     matches!(
-        Topology::of(snapshot),
+        Topology::from_snapshot(snapshot),
         Topology::Galera | Topology::Unknown { .. }
     )
 }
@@ -70,22 +74,26 @@ fn may_run_galera(snapshot: &Snapshot) -> bool {
 async fn check_other_set(
     api: &Api,
     target: &Target,
-    neighbours: &Neighbours,
-    depth: Depth,
+    neighbours: &NamespaceObjects,
+    depth: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let (snapshot, journals) = tokio::join!(
-        datadirs(api, target, depth),
-        Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout),
+        observe_datadirs(api, target, depth),
+        ListedJournals::list(
+            api,
+            NamespaceScope::Namespace(&target.namespace),
+            depth.pod_timeout
+        ),
     );
     let mut snapshot = snapshot?;
-    journals.share(&mut snapshot);
+    journals.add_to_snapshot(&mut snapshot);
 
     let ordinals: Vec<Ordinal> = snapshot.members.keys().copied().collect();
     for ordinal in ordinals {
-        let name = bootstrap_name(&target.name, ordinal);
+        let name = bootstrap_pod_name(&target.name, ordinal);
         let is_listed = neighbours.pods.iter().any(|pod| pod.name == name);
         if is_listed || target.namespace != api.namespace() {
-            bootstrap_node(api, &mut snapshot, ordinal, &name, depth).await?;
+            add_bootstrap_node(api, &mut snapshot, ordinal, &name, depth).await?;
         }
     }
     Ok(snapshot)

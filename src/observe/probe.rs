@@ -9,78 +9,85 @@ use jiff::Timestamp;
 
 use super::{certificate, server};
 use crate::api::{script, sql};
-use crate::model::disk::{Copying, Disk, ServerProcess, Space, StateFile, TransferSide};
-use crate::model::fact::{Fact, Obstacle, Why};
+use crate::model::disk::{Disk, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide};
+use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gtid::GtidState;
 use crate::model::gvwstate::Gvwstate;
-use crate::model::kubernetes::Layout;
+use crate::model::kubernetes::PodLayout;
 use crate::model::server::Server;
 
-/// Begins the first line of every section, and marks every result set in it.
-pub const MARK: &str = "@@kubectl-mariadb@@";
+/// The marker that begins the first line of every section of the output, and precedes every result
+/// set.
+pub const SECTION_MARK: &str = "@@kubectl-mariadb@@";
 
 /// The last line of a sample.
-pub const END: &str = "@@kubectl-mariadb@@ end";
+pub const SAMPLE_END_LINE: &str = "@@kubectl-mariadb@@ end";
 
-/// Replaces the server process, which the script did not look for.
-const DIED: &str = "died";
+/// The line that the script prints in place of the server process if that has died.
+const DIED_LINE: &str = "died";
 
-const FUNCTIONS: [&str; 2] = [script::CLIENT, include_str!("probe.sh")];
+const PROBE_SHELL_FUNCTIONS: [&str; 2] = [script::CLIENT_SHELL_FUNCTIONS, include_str!("probe.sh")];
 
-/// Prints one sample for each newline on stdin. It ends with stdin, or after 30 s without a newline if the shell supports that.
-const SESSION: &str = "if [ -n \"$BASH_VERSION\" ]; then wait_for() { IFS= read -r -t 30 _; }; \
+/// A shell loop that prints one sample for each newline on stdin. It ends with stdin, or after 30 s
+/// without a newline if the shell supports that.
+const SESSION_LOOP: &str = "if [ -n \"$BASH_VERSION\" ]; then wait_for() { IFS= read -r -t 30 _; }; \
                        else wait_for() { IFS= read -r _; }; fi\nwhile wait_for; do sample; done\n";
 
-/// How often the script checks.
+/// When and where the probe script takes samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Observations {
+pub enum ProbeMode {
     Once,
-    /// Once for each newline.
+    /// One sample for each newline on stdin.
     Session,
-    /// Once, on a volume in a helper pod.
+    /// One sample of a volume in a helper pod, where no server runs.
     AtRest,
 }
 
-/// The text for the stdin of the loader.
+/// Builds the probe script, as input for the script loader.
 #[must_use]
-pub fn script(layout: &Layout, checks: Observations) -> String {
-    script_with(layout, checks, None)
+pub fn probe_script(layout: &PodLayout, mode: ProbeMode) -> String {
+    probe_script_with_password(layout, mode, None)
 }
 
-/// The same with a password for the server instead of the one in the container. The text contains it, so it must only go to the stdin of
-/// the loader (safety G5).
+/// Like [`probe_script`], with a password for the server instead of the one in the container. The
+/// script contains it, so it must only go to the stdin of the loader (safety G5).
 #[must_use]
-pub fn script_with(layout: &Layout, checks: Observations, password: Option<&str>) -> String {
+pub fn probe_script_with_password(
+    layout: &PodLayout,
+    mode: ProbeMode,
+    password: Option<&str>,
+) -> String {
     let mounts: Vec<&str> = layout
         .mounts
         .iter()
         .map(|mount| mount.path.as_str())
         .collect();
-    text(&mounts, checks, password)
+    build_probe_script(&mounts, mode, password)
 }
 
-/// The same for the directories of a helper pod that may be or contain the data directory, the most likely first.
+/// Builds the probe script for a helper pod. `mounts` are the directories that may be or contain
+/// the data directory, the most likely first.
 #[must_use]
-pub fn script_at_rest(mounts: &[&str]) -> String {
-    text(mounts, Observations::AtRest, None)
+pub fn helper_probe_script(mounts: &[&str]) -> String {
+    build_probe_script(mounts, ProbeMode::AtRest, None)
 }
 
-fn text(mounts: &[&str], checks: Observations, password: Option<&str>) -> String {
+fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) -> String {
     let mounts = mounts.join(
         "
 ",
     );
     let settings = [
-        ("mark", MARK),
+        ("mark", SECTION_MARK),
         ("mounts", &mounts),
-        ("sql", &server::questions(MARK)),
-        ("view_sql", &server::view_question(MARK)),
-        ("end_sql", &server::last_question(MARK)),
+        ("sql", &server::status_statements(SECTION_MARK)),
+        ("view_sql", &server::view_statements(SECTION_MARK)),
+        ("end_sql", &server::closing_statements(SECTION_MARK)),
         // Not every second: a directory may contain very many files.
         (
             "measures",
-            if checks == Observations::Session {
+            if mode == ProbeMode::Session {
                 ""
             } else {
                 "yes"
@@ -89,14 +96,15 @@ fn text(mounts: &[&str], checks: Observations, password: Option<&str>) -> String
         ("given_user", ""),
         ("given", password.unwrap_or_default()),
     ];
-    let mut text = script::assignments(&settings);
-    FUNCTIONS
-        .iter()
-        .for_each(|functions| script::append(&mut text, functions));
-    text.push_str(match checks {
-        Observations::Once => "sample\n",
-        Observations::Session => SESSION,
-        Observations::AtRest => "sample_at_rest\n",
+
+    let mut text = script::shell_assignments(&settings);
+    for functions in PROBE_SHELL_FUNCTIONS {
+        script::append_minified(&mut text, functions);
+    }
+    text.push_str(match mode {
+        ProbeMode::Once => "sample\n",
+        ProbeMode::Session => SESSION_LOOP,
+        ProbeMode::AtRest => "sample_at_rest\n",
     });
     text.push_str("--go\n");
     text
@@ -104,13 +112,13 @@ fn text(mounts: &[&str], checks: Observations, password: Option<&str>) -> String
 
 /// The results of one check of one pod.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Sample {
+pub struct PodSample {
     pub server: Fact<Server>,
     pub files: Fact<Disk>,
 }
 
-impl Sample {
-    /// Everything is unknown, for one reason.
+impl PodSample {
+    /// A sample in which everything is unknown, for one reason.
     #[must_use]
     pub fn unknown(why: &Why) -> Self {
         Self {
@@ -122,60 +130,67 @@ impl Sample {
 
 /// Parses one sample. Without its last line, the output is incomplete, and no part of it is used.
 #[must_use]
-pub fn read(output: &[u8], asked: Timestamp) -> Sample {
-    let sections = Sections::of(output);
-    if !sections.has("end") {
-        return Sample::unknown(&Why::Failed(
+pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
+    let sections = ProbeSections::parse(output);
+    if !sections.contains("end") {
+        return PodSample::unknown(&Why::Failed(
             "the output of the check in the pod is incomplete".into(),
         ));
     }
-    let files = disk(&sections, asked);
+
+    let files = parse_disk(&sections, requested_at);
     // The image starts such a server to create the database, and then the real one.
     let starting = || Why::NoSql {
-        obstacle: Obstacle::Starting,
+        obstacle: SqlObstacle::Starting,
         message: "its database is being prepared".to_owned(),
     };
-    let server = if files.as_ref().is_ok_and(|disk| disk.preparing) {
+    let server = if files.as_ref().is_ok_and(|disk| disk.is_init_server) {
         Err(starting())
     } else if matches!(
         files,
         Ok(Disk {
-            process: ServerProcess::None,
+            process: ServerProcess::NotRunning,
             ..
         })
-    ) && !sections.answered()
+    ) && !sections.has_sql_results()
     {
         Err(Why::NotRunning(
             "no mariadbd process runs in the container".into(),
         ))
     } else {
-        answers(&sections).and_then(|sets| server::read(&sets, asked).map_err(Why::Failed))
+        sql_result_sets(&sections)
+            .and_then(|sets| server::parse_server(&sets, requested_at).map_err(Why::Failed))
     };
-    Sample {
+
+    PodSample {
         server: server.into(),
         files: files.into(),
     }
 }
 
-/// Sections by name: the words after the name on its line, and the bytes up to the next section.
-struct Sections<'a>(BTreeMap<&'a str, (&'a str, &'a [u8])>);
+/// The sections of the script's output by name: the arguments on the header line, and the bytes up
+/// to the next section.
+struct ProbeSections<'a>(BTreeMap<&'a str, (&'a str, &'a [u8])>);
 
-impl<'a> Sections<'a> {
-    fn of(output: &'a [u8]) -> Self {
+impl<'a> ProbeSections<'a> {
+    fn parse(output: &'a [u8]) -> Self {
         let mut sections = BTreeMap::new();
-        let starts: Vec<(usize, usize)> = lines(output)
+        let starts: Vec<(usize, usize)> = line_ranges(output)
             .filter(|(start, end)| {
-                output[*start..*end].starts_with(MARK.as_bytes())
-                    && output.get(start + MARK.len()) == Some(&b' ')
+                output[*start..*end].starts_with(SECTION_MARK.as_bytes())
+                    && output.get(start + SECTION_MARK.len()) == Some(&b' ')
             })
             .collect();
+
         for (number, (start, end)) in starts.iter().enumerate() {
-            let Ok(header) = std::str::from_utf8(&output[start + MARK.len() + 1..*end]) else {
+            let Ok(header) = std::str::from_utf8(&output[start + SECTION_MARK.len() + 1..*end])
+            else {
                 continue;
             };
             let (name, words) = header.split_once(' ').unwrap_or((header, ""));
             let body = (end + 1).min(output.len());
-            // The script prints a newline before each section, which does not belong to the section before.
+            // The script prints a newline before each section, which does not belong to the section
+            // before.
             let next = starts
                 .get(number + 1)
                 .map_or(output.len(), |(next, _)| next.saturating_sub(1));
@@ -184,14 +199,15 @@ impl<'a> Sections<'a> {
                 (words, &output[body.min(next)..next.max(body.min(next))]),
             );
         }
+
         Self(sections)
     }
 
-    fn has(&self, name: &str) -> bool {
+    fn contains(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
-    fn words(&self, name: &str) -> &'a str {
+    fn arguments(&self, name: &str) -> &'a str {
         self.0.get(name).map_or("", |(words, _)| words)
     }
 
@@ -203,7 +219,7 @@ impl<'a> Sections<'a> {
         String::from_utf8_lossy(self.bytes(name))
     }
 
-    fn list(&self, name: &str) -> Vec<String> {
+    fn nonempty_lines(&self, name: &str) -> Vec<String> {
         self.text(name)
             .lines()
             .filter(|line| !line.is_empty())
@@ -212,13 +228,13 @@ impl<'a> Sections<'a> {
     }
 
     /// Whether the client returned all result sets.
-    fn answered(&self) -> bool {
-        sql::result_sets(MARK, &self.text("sql")).contains_key("end")
+    fn has_sql_results(&self) -> bool {
+        sql::parse_result_sets(SECTION_MARK, &self.text("sql")).contains_key("end")
     }
 }
 
 /// Start and end of each line, without the newline.
-fn lines(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
+fn line_ranges(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
     let mut start = 0;
     output.split(|byte| *byte == b'\n').map(move |line| {
         let range = (start, start + line.len());
@@ -227,9 +243,9 @@ fn lines(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
     })
 }
 
-fn disk(sections: &Sections<'_>, asked: Timestamp) -> Result<Disk, Why> {
-    let place = sections.list("datadir");
-    let [datadir, condition] = place.as_slice() else {
+fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<Disk, Why> {
+    let datadir_lines = sections.nonempty_lines("datadir");
+    let [datadir, condition] = datadir_lines.as_slice() else {
         return Err(Why::Failed(
             "the check of the pod reported no data directory".into(),
         ));
@@ -252,54 +268,57 @@ fn disk(sections: &Sections<'_>, asked: Timestamp) -> Result<Disk, Why> {
         }
         _ => {}
     }
-    let about_process = sections.list("process");
-    let is_told = |what: &str| about_process.iter().any(|line| line == what);
-    let info = ["mariadb_upgrade_info", "mysql_upgrade_info"]
+
+    let process_lines = sections.nonempty_lines("process");
+    let has_process_flag = |flag: &str| process_lines.iter().any(|line| line == flag);
+    let upgrade_info_file = ["mariadb_upgrade_info", "mysql_upgrade_info"]
         .into_iter()
-        .find(|name| sections.words(name) == "present");
+        .find(|name| sections.arguments(name) == "present");
+
     Ok(Disk {
-        asked,
+        checked_at: requested_at,
         datadir: datadir.clone(),
-        initialised: condition == "initialised",
-        empty: condition == "empty",
-        grastate: state_file(sections, "grastate.dat", datadir, Grastate::parse)?,
-        gvwstate: state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,
-        transfer_markers: sections.list("markers"),
-        copying: copying(&sections.text("transfer")),
-        upgrade_info: info.map(|name| {
+        is_initialised: condition == "initialised",
+        is_empty: condition == "empty",
+        grastate: parse_state_file(sections, "grastate.dat", datadir, Grastate::parse)?,
+        gvwstate: parse_state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,
+        transfer_markers: sections.nonempty_lines("markers"),
+        sst_process: parse_state_transfer(&sections.text("transfer")),
+        upgrade_info: upgrade_info_file.map(|name| {
             sections
                 .text(name)
                 .trim_matches(['\0', '\n', ' '])
                 .to_owned()
         }),
-        logged: logged(&sections.list("logged")),
-        logs_in_innodb: sections.text("innodb-log").trim() == "yes",
-        follows: sections.text("follows").trim() == "yes",
-        space: space(&sections.text("space")).map_err(Why::Failed)?,
+        binlog_states: parse_binlog_states(&sections.nonempty_lines("logged")),
+        has_innodb_binlog: sections.text("innodb-log").trim() == "yes",
+        has_replication_source: sections.text("follows").trim() == "yes",
+        space: parse_df_output(&sections.text("space")).map_err(Why::Failed)?,
         data_bytes: sections
             .text("size")
             .split_whitespace()
             .next()
             .and_then(|kib| kib.parse::<u64>().ok())
             .map(|kib| kib * 1024),
-        mount: sections.list("mount").pop(),
-        process: process(&sections.text("process")).map_err(Why::Failed)?,
-        died: is_told(DIED),
-        preparing: is_told("preparing"),
-        killed_at_stop: is_told("deaf"),
-        unopened: is_told("unopened"),
-        starts_read_only: read_only(sections.text("read-only").trim()),
-        bootstrap_switches: sections.list("switches"),
-        certificate: certificate::read(&sections.text("certificate")),
+        mount_path: sections.nonempty_lines("mount").pop(),
+        process: parse_server_process(&sections.text("process")).map_err(Why::Failed)?,
+        has_server_exited: has_process_flag(DIED_LINE),
+        is_init_server: has_process_flag("preparing"),
+        is_killed_at_stop: has_process_flag("deaf"),
+        is_awaiting_database_open: has_process_flag("unopened"),
+        starts_read_only: parse_read_only(sections.text("read-only").trim()),
+        bootstrap_switches: sections.nonempty_lines("switches"),
+        certificate: certificate::parse_certificate(&sections.text("certificate")),
     })
 }
 
-/// By the name of the log. Files that cannot be parsed are left out.
-fn logged(lines: &[String]) -> BTreeMap<String, GtidState> {
-    let named = |line: &String| line.starts_with("file ");
+/// Parses the GTID state at the end of each binary log, by the name of the log. Files that cannot
+/// be parsed are left out.
+fn parse_binlog_states(lines: &[String]) -> BTreeMap<String, GtidState> {
+    let is_file_header = |line: &String| line.starts_with("file ");
     let files = lines
-        .chunk_by(|_, next| !named(next))
-        .filter(|lines| named(&lines[0]));
+        .chunk_by(|_, next| !is_file_header(next))
+        .filter(|lines| is_file_header(&lines[0]));
     files
         .filter_map(|lines| {
             let gtids: Vec<&str> = lines[1..]
@@ -315,15 +334,15 @@ fn logged(lines: &[String]) -> BTreeMap<String, GtidState> {
         .collect()
 }
 
-fn state_file<T>(
-    sections: &Sections<'_>,
+fn parse_state_file<T>(
+    sections: &ProbeSections<'_>,
     name: &str,
     datadir: &str,
     parse: impl Fn(&str) -> Result<T, String>,
 ) -> Result<StateFile<T>, Why> {
-    match sections.words(name) {
-        "absent" => Ok(StateFile::read(None, parse)),
-        "present" => Ok(StateFile::read(Some(sections.bytes(name)), parse)),
+    match sections.arguments(name) {
+        "absent" => Ok(StateFile::from_bytes(None, parse)),
+        "present" => Ok(StateFile::from_bytes(Some(sections.bytes(name)), parse)),
         "unreadable" => Err(Why::Failed(format!(
             "the container's user may not read {datadir}/{name}"
         ))),
@@ -333,8 +352,9 @@ fn state_file<T>(
     }
 }
 
-/// `SIDE METHOD SECONDS PEER`, then one line `KIB total` for each group of files that was measured, or `cut`.
-fn copying(text: &str) -> Option<Copying> {
+/// Parses a running state transfer: `SIDE METHOD SECONDS PEER`, then one line `KIB total` for each
+/// group of files that was measured, or `cut`.
+fn parse_state_transfer(text: &str) -> Option<SstProcess> {
     let mut lines = text.lines().filter(|line| !line.is_empty());
     let mut words = lines.next()?.split(' ');
     let side = match words.next()? {
@@ -343,7 +363,8 @@ fn copying(text: &str) -> Option<Copying> {
         _ => return None,
     };
     let method = words.next().filter(|method| !method.is_empty())?.to_owned();
-    let seconds = words.next()?.parse().ok()?;
+    let elapsed_seconds = words.next()?.parse().ok()?;
+
     let kib: Option<Vec<u64>> = lines
         .map(|line| line.split_whitespace().next()?.parse().ok())
         .collect();
@@ -352,20 +373,21 @@ fn copying(text: &str) -> Option<Copying> {
         .map(|kib| kib.iter().sum::<u64>() * 1024);
     let peer = words
         .next()
-        .map(host)
+        .map(host_of_address)
         .filter(|host| side == TransferSide::Donor && !host.is_empty())
         .map(str::to_owned);
-    Some(Copying {
+
+    Some(SstProcess {
         side,
         method,
-        seconds,
+        elapsed_seconds,
         peer,
         bytes,
     })
 }
 
 /// The host in `HOST:PORT/MODULE`. IPv6 addresses have brackets.
-fn host(address: &str) -> &str {
+fn host_of_address(address: &str) -> &str {
     match address
         .strip_prefix('[')
         .and_then(|rest| rest.split_once(']'))
@@ -375,8 +397,9 @@ fn host(address: &str) -> &str {
     }
 }
 
-/// `read_only` in any notation. Every value except OFF makes a server read-only.
-fn read_only(value: &str) -> Option<bool> {
+/// Parses a value of `read_only` in any notation; `None` if it is empty. Every value except OFF
+/// makes a server read-only.
+fn parse_read_only(value: &str) -> Option<bool> {
     match value.to_ascii_lowercase().as_str() {
         "" => None,
         "off" | "0" | "false" => Some(false),
@@ -384,10 +407,11 @@ fn read_only(value: &str) -> Option<bool> {
     }
 }
 
-/// The last line of `df -kP`: file system, blocks, used, available, capacity, mount point.
-fn space(text: &str) -> Result<Space, String> {
+/// Parses the last line of `df -kP`: file system, blocks, used, available, capacity, mount point.
+fn parse_df_output(text: &str) -> Result<DiskSpace, String> {
     let problem = || format!("the output of df cannot be parsed: {}", text.trim());
-    // The name of the file system may contain blanks, so fields are counted from the capacity (`12%`).
+    // The name of the file system may contain blanks, so fields are counted from the capacity
+    // (`12%`).
     let words: Vec<&str> = text.split_whitespace().collect();
     let capacity = words
         .iter()
@@ -399,50 +423,58 @@ fn space(text: &str) -> Result<Space, String> {
     else {
         return Err(problem());
     };
+
     let bytes = |word: &str| {
         word.parse::<u64>()
             .map(|kib| kib * 1024)
             .map_err(|_| problem())
     };
-    Ok(Space {
+    Ok(DiskSpace {
         total: bytes(total)?,
         used: bytes(used)?,
         available: bytes(available)?,
     })
 }
 
-/// `PID STATE`, then one line `listen HEXPORT` for each listening socket. Empty if no server runs.
-fn process(text: &str) -> Result<ServerProcess, String> {
+/// Parses the server process: `PID STATE`, then one line `listen HEXPORT` for each listening
+/// socket. The text is empty if no server runs.
+fn parse_server_process(text: &str) -> Result<ServerProcess, String> {
     let mut lines = text
         .lines()
-        .filter(|line| !line.is_empty() && *line != DIED);
+        .filter(|line| !line.is_empty() && *line != DIED_LINE);
     let Some(first) = lines.next() else {
-        return Ok(ServerProcess::None);
+        return Ok(ServerProcess::NotRunning);
     };
+
     let problem = || format!("the state of the server process is unreadable: {first}");
     let (pid, state) = first.split_once(' ').ok_or_else(problem)?;
-    let mut listening: Vec<u16> = lines
+    let mut listening_ports: Vec<u16> = lines
         .filter_map(|line| line.strip_prefix("listen "))
         .map(|port| u16::from_str_radix(port, 16).map_err(|_| problem()))
         .collect::<Result<_, _>>()?;
-    listening.sort_unstable();
-    listening.dedup();
+    listening_ports.sort_unstable();
+    listening_ports.dedup();
+
     Ok(ServerProcess::Running {
         pid: pid.parse().map_err(|_| problem())?,
         state: state.chars().next().ok_or_else(problem)?,
-        listening,
+        listening_ports,
     })
 }
 
 /// The result sets of the client, or why there are none.
-fn answers(sections: &Sections<'_>) -> Result<BTreeMap<String, Vec<sql::Row>>, Why> {
-    if sections.words("sql-end") == "noclient" {
-        return Err(sql::no_client());
+fn sql_result_sets(
+    sections: &ProbeSections<'_>,
+) -> Result<BTreeMap<String, Vec<sql::NamedRow>>, Why> {
+    if sections.arguments("sql-end") == "noclient" {
+        return Err(sql::why_no_client());
     }
-    let sets = sql::result_sets(MARK, &sections.text("sql"));
+
+    let sets = sql::parse_result_sets(SECTION_MARK, &sections.text("sql"));
     if sets.contains_key("end") {
         return Ok(sets);
     }
+
     let end = sections.text("sql-end");
     let exit = end
         .lines()
@@ -453,18 +485,19 @@ fn answers(sections: &Sections<'_>) -> Result<BTreeMap<String, Vec<sql::Row>>, W
         .filter(|line| !line.starts_with("exit "))
         .map(|line| format!("{line}\n"))
         .collect();
-    Err(match sql::obstacle(exit, &errors) {
+
+    Err(match sql::why_client_failed(exit, &errors) {
         Why::NoSql {
-            obstacle: Obstacle::WrongPassword,
+            obstacle: SqlObstacle::WrongPassword,
             ..
-        } if sections.words("sql-end") == "given" => {
+        } if sections.arguments("sql-end") == "given" => {
             let line = errors
                 .lines()
                 .find(|line| line.starts_with("ERROR "))
                 .unwrap_or_default();
             let message = format!("the server refuses the password that you gave ({line})");
             Why::NoSql {
-                obstacle: Obstacle::WrongPassword,
+                obstacle: SqlObstacle::WrongPassword,
                 message,
             }
         }

@@ -6,16 +6,17 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::sql::Row;
+use crate::api::sql::NamedRow;
 use crate::model::folders::FolderContents;
-use crate::model::replica::Channel;
+use crate::model::replica::ReplicationChannel;
 use crate::model::server::{
-    Access, Binlog, Connections, Galera, Gtids, ReplicaHost, SemiSync, Server,
+    Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
+    SemiSync, Server,
 };
 use crate::model::wsrep;
 
 /// The global variables that are read. None of them contains a secret.
-const VARIABLES: &[&str] = &[
+const VARIABLE_NAMES: &[&str] = &[
     "aria_log_dir_path",
     "bind_address",
     "binlog_storage_engine",
@@ -60,12 +61,13 @@ const VARIABLES: &[&str] = &[
     "wsrep_sst_method",
 ];
 
-const STATUS: &[&str] = &["slaves_connected", "threads_connected", "uptime"];
+const STATUS_NAMES: &[&str] = &["slaves_connected", "threads_connected", "uptime"];
 
-/// The statements of one check. A row with a name precedes each result set, and values are one JSON object, so they do not depend on the
-/// version or the order of columns. They also work on servers that are non-Primary or disconnected (verified on 10.11 and 11.8).
+/// Builds the statements of one check. A row with a name precedes each result set, and values are
+/// one JSON object, so they do not depend on the version or the order of columns. They also work on
+/// servers that are non-Primary or disconnected (verified on 10.11 and 11.8).
 #[must_use]
-pub fn questions(mark: &str) -> String {
+pub fn status_statements(mark: &str) -> String {
     let names = |list: &[&str]| {
         list.iter()
             .map(|name| format!("'{name}'"))
@@ -82,108 +84,113 @@ pub fn questions(mark: &str) -> String {
          WHERE variable_name LIKE 'wsrep%' OR variable_name IN ({});\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
-        names(VARIABLES),
-        names(STATUS),
+        names(VARIABLE_NAMES),
+        names(STATUS_NAMES),
     )
 }
 
-/// Only if the table exists. It is readable on non-Primary members, where it shows the last primary view.
+/// Builds the statements that read `mysql.wsrep_cluster_members`, to be sent only if that table
+/// exists. It is readable on non-Primary members, where it shows the last primary view.
 #[must_use]
-pub fn view_question(mark: &str) -> String {
+pub fn view_statements(mark: &str) -> String {
     format!(
         "SELECT 'view' AS `{mark}`;\n\
          SELECT node_uuid, cluster_uuid, node_name, node_incoming_address FROM mysql.wsrep_cluster_members;"
     )
 }
 
-/// The mark: without it, the results before it are not used, because the client stops at the first error. The statement after it is
-/// optional: some accounts have no permission to list the replicas of a server.
+/// Builds the last statements of a check. They print the end mark, without which earlier results
+/// are not used, because the client stops at the first error. `SHOW SLAVE HOSTS` follows the mark,
+/// because some accounts lack the privilege for it.
 #[must_use]
-pub fn last_question(mark: &str) -> String {
+pub fn closing_statements(mark: &str) -> String {
     format!(
         "SELECT 'end' AS `{mark}`;\nSELECT 'end' AS sentinel;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;"
     )
 }
 
-/// Parses the results.
-///
-/// # Errors
-/// Which result is missing or cannot be parsed, as one sentence.
-pub fn read(sets: &BTreeMap<String, Vec<Row>>, asked: Timestamp) -> Result<Server, String> {
-    let variables = Answers::of(sets, "variables")?;
-    let status = Answers::of(sets, "status")?;
+/// Parses the result sets of a check. The error says in one sentence which result is missing or
+/// invalid.
+pub fn parse_server(
+    sets: &BTreeMap<String, Vec<NamedRow>>,
+    requested_at: Timestamp,
+) -> Result<Server, String> {
+    let variables = ServerValues::from_result_sets(sets, "variables")?;
+    let status = ServerValues::from_result_sets(sets, "status")?;
     let channels = sets
         .get("replicas")
         .ok_or("the server returned no result for SHOW ALL SLAVES STATUS")?;
+
     Ok(Server {
-        asked,
+        queried_at: requested_at,
         version: variables.parse("version")?,
         uptime: Duration::from_secs(status.number("uptime")?),
         server_id: variables.number("server_id")?,
-        hostname: variables.text("hostname")?.to_owned(),
-        read_only: variables.switch("read_only")?,
+        hostname: variables.required("hostname")?.to_owned(),
+        read_only: variables.is_enabled("read_only")?,
         binlog: Binlog {
-            enabled: variables.switch("log_bin")?,
-            logs_replicated: variables.switch("log_slave_updates")?,
+            is_enabled: variables.is_enabled("log_bin")?,
+            logs_replica_updates: variables.is_enabled("log_slave_updates")?,
             basename: variables
-                .text("log_bin_basename")
+                .required("log_bin_basename")
                 .ok()
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned),
-            in_innodb: variables
+            is_in_innodb: variables
                 .optional("binlog_storage_engine")
                 .is_some_and(|engine| engine.eq_ignore_ascii_case("innodb")),
             start: None,
         },
-        gtid: Gtids {
+        gtid: GtidVariables {
             domain: variables.number("gtid_domain_id")?,
-            strict: variables.switch("gtid_strict_mode")?,
+            is_strict_mode: variables.is_enabled("gtid_strict_mode")?,
             binlog_pos: variables.parse("gtid_binlog_pos")?,
             slave_pos: variables.parse("gtid_slave_pos")?,
             current_pos: variables.parse("gtid_current_pos")?,
             binlog_state: variables.parse("gtid_binlog_state")?,
         },
-        galera: galera(&variables, &status, sets)?,
+        galera: parse_galera(&variables, &status, sets)?,
         channels: channels
             .iter()
-            .map(Channel::from_row)
+            .map(ReplicationChannel::from_row)
             .collect::<Result<_, _>>()?,
         replicas_connected: status.number("slaves_connected")?,
         replica_hosts: sets
             .get("hosts")
             .into_iter()
             .flatten()
-            .filter_map(replica_host)
+            .filter_map(parse_replica_host)
             .collect(),
-        skips_errors: skips_errors(&variables, channels),
+        error_skipping_settings: error_skipping_settings(&variables, channels),
         semi_sync_timeout_ms: variables
             .optional("rpl_semi_sync_master_timeout")
             .and_then(|value| value.parse().ok()),
         semi_sync: SemiSync {
-            as_primary: variables
+            is_enabled_as_primary: variables
                 .optional("rpl_semi_sync_master_enabled")
                 .is_some_and(is_on),
-            as_replica: variables
+            is_enabled_as_replica: variables
                 .optional("rpl_semi_sync_slave_enabled")
                 .is_some_and(is_on),
-            after_sync: variables.optional("rpl_semi_sync_master_wait_point") == Some("AFTER_SYNC"),
+            waits_after_sync: variables.optional("rpl_semi_sync_master_wait_point")
+                == Some("AFTER_SYNC"),
         },
         flush_log_at_commit: variables.number("innodb_flush_log_at_trx_commit")?,
-        connections: Connections {
-            now: status.number("threads_connected")?,
+        connections: ConnectionCounts {
+            current: status.number("threads_connected")?,
             limit: variables.number("max_connections")?,
         },
-        folders: folders(&variables),
-        access: access(&variables)?,
-        folds_names: variables
+        folders: parse_folders(&variables),
+        access: parse_access(&variables)?,
+        has_case_insensitive_names: variables
             .optional("lower_case_table_names")
             .is_some_and(|value| value != "0"),
     })
 }
 
-fn access(variables: &Answers) -> Result<Access, String> {
+fn parse_access(variables: &ServerValues) -> Result<ClientAccessSettings, String> {
     let is_on = |name: &str| variables.optional(name).is_some_and(is_on);
-    Ok(Access {
+    Ok(ClientAccessSettings {
         skip_networking: is_on("skip_networking"),
         require_secure_transport: is_on("require_secure_transport"),
         bind_address: variables
@@ -200,9 +207,10 @@ fn access(variables: &Answers) -> Result<Access, String> {
     })
 }
 
-/// Servers without InnoDB have none of its variables, and servers without binary logs name no directory for them.
-fn folders(variables: &Answers) -> BTreeMap<FolderContents, String> {
-    let named = [
+/// The directories of a server's files. Servers without InnoDB have none of its variables, and
+/// servers without binary logs name no directory for them.
+fn parse_folders(variables: &ServerValues) -> BTreeMap<FolderContents, String> {
+    let variable_names = [
         (FolderContents::Data, "datadir"),
         (FolderContents::SystemTablespace, "innodb_data_home_dir"),
         (FolderContents::RedoLog, "innodb_log_group_home_dir"),
@@ -215,7 +223,8 @@ fn folders(variables: &Answers) -> BTreeMap<FolderContents, String> {
         .and_then(|path| path.rsplit_once('/'))
         .map(|(folder, _)| folder);
     let logs = logs.map(|folder| (FolderContents::BinaryLogs, folder.to_owned()));
-    named
+
+    variable_names
         .into_iter()
         .filter_map(folder)
         .chain(logs)
@@ -223,7 +232,7 @@ fn folders(variables: &Answers) -> BTreeMap<FolderContents, String> {
         .collect()
 }
 
-fn replica_host(row: &Row) -> Option<ReplicaHost> {
+fn parse_replica_host(row: &NamedRow) -> Option<ReplicaHost> {
     let field = |name: &str| row.get(name)?.as_deref();
     Some(ReplicaHost {
         server_id: field("Server_id")?.parse().ok()?,
@@ -231,8 +240,8 @@ fn replica_host(row: &Row) -> Option<ReplicaHost> {
     })
 }
 
-/// Settings that make a replica ignore errors or events.
-fn skips_errors(variables: &Answers, channels: &[Row]) -> Vec<String> {
+/// Lists the settings that make a replica ignore errors or events.
+fn error_skipping_settings(variables: &ServerValues, channels: &[NamedRow]) -> Vec<String> {
     let settings = [("slave_skip_errors", "OFF"), ("slave_exec_mode", "STRICT")]
         .into_iter()
         .filter_map(|(name, usual)| {
@@ -247,6 +256,7 @@ fn skips_errors(variables: &Answers, channels: &[Row]) -> Vec<String> {
                 format!("{name}: {value}")
             })
         });
+
     let counters = channels.iter().filter_map(|row| {
         row.get("Skip_Counter")?
             .as_deref()
@@ -257,31 +267,32 @@ fn skips_errors(variables: &Answers, channels: &[Row]) -> Vec<String> {
         .collect()
 }
 
-fn galera(
-    variables: &Answers,
-    status: &Answers,
-    sets: &BTreeMap<String, Vec<Row>>,
-) -> Result<Option<Galera>, String> {
+fn parse_galera(
+    variables: &ServerValues,
+    status: &ServerValues,
+    sets: &BTreeMap<String, Vec<NamedRow>>,
+) -> Result<Option<GaleraState>, String> {
     // Builds without Galera have no wsrep variables.
     let provider = variables.optional("wsrep_provider").unwrap_or("none");
-    if provider.is_empty() || provider == "none" || !variables.switch("wsrep_on")? {
+    if provider.is_empty() || provider == "none" || !variables.is_enabled("wsrep_on")? {
         return Ok(None);
     }
-    Ok(Some(Galera {
+
+    Ok(Some(GaleraState {
         status: wsrep::WsrepStatus::from_variables(&status.0)?,
         view: sets.get("view").map_or(Ok(Vec::new()), |rows| {
-            rows.iter().map(view_member).collect()
+            rows.iter().map(parse_view_member).collect()
         })?,
-        cluster_name: variables.text("wsrep_cluster_name")?.to_owned(),
-        node_name: variables.text("wsrep_node_name")?.to_owned(),
-        options: wsrep::parse_options(variables.text("wsrep_provider_options")?),
-        desync: variables.switch("wsrep_desync")?,
-        sst_method: variables.text("wsrep_sst_method")?.to_owned(),
+        cluster_name: variables.required("wsrep_cluster_name")?.to_owned(),
+        node_name: variables.required("wsrep_node_name")?.to_owned(),
+        options: wsrep::parse_provider_options(variables.required("wsrep_provider_options")?),
+        desync: variables.is_enabled("wsrep_desync")?,
+        sst_method: variables.required("wsrep_sst_method")?.to_owned(),
         provider: Some(provider.to_owned()),
     }))
 }
 
-fn view_member(row: &Row) -> Result<wsrep::ViewMember, String> {
+fn parse_view_member(row: &NamedRow) -> Result<wsrep::ViewMember, String> {
     let field = |name: &str| {
         row.get(name)
             .and_then(Option::as_deref)
@@ -300,17 +311,21 @@ fn view_member(row: &Row) -> Result<wsrep::ViewMember, String> {
     })
 }
 
-/// Variables or status values by name, in lower case.
-struct Answers(BTreeMap<String, String>);
+/// Global variables or status values of a server, by lower-case name.
+struct ServerValues(BTreeMap<String, String>);
 
-impl Answers {
-    fn of(sets: &BTreeMap<String, Vec<Row>>, name: &str) -> Result<Self, String> {
+impl ServerValues {
+    fn from_result_sets(
+        sets: &BTreeMap<String, Vec<NamedRow>>,
+        name: &str,
+    ) -> Result<Self, String> {
         let json = sets
             .get(name)
             .and_then(|rows| rows.first()?.get("json")?.as_deref())
             .ok_or_else(|| format!("the server did not report its {name}"))?;
         let values: BTreeMap<String, Value> = serde_json::from_str(json)
             .map_err(|error| format!("the server's {name} are no JSON: {error}"))?;
+
         let text = |(name, value)| match value {
             Value::String(text) => (name, text),
             other => (name, other.to_string()),
@@ -322,86 +337,33 @@ impl Answers {
         self.0.get(name).map(String::as_str)
     }
 
-    fn text(&self, name: &str) -> Result<&str, String> {
+    fn required(&self, name: &str) -> Result<&str, String> {
         self.optional(name)
             .ok_or_else(|| format!("the server did not report {name}"))
     }
 
     fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, String> {
-        let text = self.text(name)?;
+        let text = self.required(name)?;
         text.parse()
             .map_err(|_| format!("{name} is no number: {text}"))
     }
 
     fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(&self, name: &str) -> Result<T, String> {
-        let text = self.text(name)?;
+        let text = self.required(name)?;
         text.parse()
             .map_err(|error| format!("{name} is unreadable ({error}): {text}"))
     }
 
-    fn switch(&self, name: &str) -> Result<bool, String> {
-        self.text(name).map(is_on)
+    fn is_enabled(&self, name: &str) -> Result<bool, String> {
+        self.required(name).map(is_on)
     }
 }
 
-/// A switch may have more than two values, as `read_only` has since MariaDB 12 (`NO_LOCK`, `NO_LOCK_NO_ADMIN`): every value except OFF
-/// switches it on.
+/// Whether a boolean variable is on. Every value except OFF counts, because some have more than two
+/// values, as `read_only` has since MariaDB 12 (`NO_LOCK`, `NO_LOCK_NO_ADMIN`).
 fn is_on(value: &str) -> bool {
     !matches!(value, "OFF" | "0")
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unknown_value_of_read_only_counts_as_on() {
-        let read_only = |value: &str| {
-            let text = [
-                "gtid_binlog_pos",
-                "gtid_binlog_state",
-                "gtid_current_pos",
-                "gtid_slave_pos",
-            ];
-            let all = VARIABLES
-                .iter()
-                .map(|name| (*name, if text.contains(name) { "" } else { "1" }));
-            let all = all.chain([
-                ("version", "12.3.2-MariaDB"),
-                ("wsrep_provider", "none"),
-                ("read_only", value),
-            ]);
-            let variables = all
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .collect();
-            let json = |values: BTreeMap<String, String>| {
-                let row = Row::from([(
-                    "json".to_owned(),
-                    Some(serde_json::to_string(&values).unwrap()),
-                )]);
-                vec![row]
-            };
-            let status = STATUS
-                .iter()
-                .map(|name| ((*name).to_owned(), "1".to_owned()))
-                .collect();
-            let sets = [
-                ("variables", json(variables)),
-                ("status", json(status)),
-                ("replicas", Vec::new()),
-            ];
-            let sets = sets.map(|(name, rows)| (name.to_owned(), rows)).into();
-            read(&sets, Timestamp::UNIX_EPOCH).unwrap().read_only
-        };
-        for (value, expected) in [
-            ("OFF", false),
-            ("0", false),
-            ("ON", true),
-            ("NO_LOCK", true),
-            ("NO_LOCK_NO_ADMIN", true),
-            ("SOON", true),
-        ] {
-            assert_eq!(read_only(value), expected, "{value}");
-        }
-    }
-}
+mod tests;

@@ -5,39 +5,40 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::objects::get_whole_stateful_set;
+use crate::api::objects::get_stateful_set_json;
 use crate::api::volumes::{get_reclaim_policies, get_storage_class, list_mounts, list_volumes};
 use crate::failure::Failure;
 use crate::model::snapshot::Snapshot;
-use crate::model::volumes::Volume;
+use crate::model::volumes::PvcDetails;
 
-use super::depth::{Depth, within};
+use super::options::{ObserveOptions, fact_within};
 
-/// Adds the PVCs, the pods that mount them, and the reclaim policies of those outside the range of the StatefulSet.
-pub async fn for_deletion(api: &Api, seen: &mut Snapshot, depth: Depth) {
-    let namespace = &seen.target.namespace;
-    (seen.storage.volumes, seen.storage.mounts) =
+/// Adds the PVCs, the pods that mount them, and the reclaim policies of those outside the range of
+/// the StatefulSet.
+pub async fn add_storage_for_deletion(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+    let namespace = &snapshot.target.namespace;
+    (snapshot.storage.volumes, snapshot.storage.mounts) =
         tokio::join!(list_volumes(api, namespace), list_mounts(api, namespace));
-    let bound = of_set(seen, false)
-        .filter_map(|claim| claim.volume.as_deref())
+    let bound = claims_of_set(snapshot, false)
+        .filter_map(|claim| claim.volume_name.as_deref())
         .collect();
-    seen.storage.reclaim = within(depth.pod_timeout, get_reclaim_policies(api, bound)).await;
+    snapshot.storage.reclaim_policies =
+        fact_within(depth.pod_timeout, get_reclaim_policies(api, bound)).await;
 }
 
-/// Adds the PVCs, the StorageClasses of those in use, and the sizes in the claim templates.
-///
-/// # Errors
-/// The StatefulSet could not be read.
-pub async fn for_expansion(api: &Api, seen: &mut Snapshot) -> Result<(), Failure> {
-    seen.storage.volumes = list_volumes(api, &seen.target.namespace).await;
-    let classes: BTreeSet<String> = of_set(seen, true)
-        .filter_map(|claim| claim.class.clone())
+/// Adds the PVCs, the StorageClasses of those in use, and the sizes in the claim templates. Fails
+/// if the StatefulSet cannot be read.
+pub async fn add_storage_for_expansion(api: &Api, snapshot: &mut Snapshot) -> Result<(), Failure> {
+    snapshot.storage.volumes = list_volumes(api, &snapshot.target.namespace).await;
+    let classes: BTreeSet<String> = claims_of_set(snapshot, true)
+        .filter_map(|claim| claim.storage_class.clone())
         .collect();
     for name in classes {
         let class = get_storage_class(api, &name).await;
-        seen.storage.classes.insert(name, class);
+        snapshot.storage.storage_classes.insert(name, class);
     }
-    let set = get_whole_stateful_set(api, &seen.target.namespace, &seen.target.name).await?;
+
+    let set = get_stateful_set_json(api, &snapshot.target.namespace, &snapshot.target.name).await?;
     let size = |template: &Value| {
         let size = template["spec"]["resources"]["requests"]["storage"].as_str()?;
         Some((
@@ -45,7 +46,7 @@ pub async fn for_expansion(api: &Api, seen: &mut Snapshot) -> Result<(), Failure
             size.to_owned(),
         ))
     };
-    seen.storage.template_sizes = set["spec"]["volumeClaimTemplates"]
+    snapshot.storage.template_sizes = set["spec"]["volumeClaimTemplates"]
         .as_array()
         .into_iter()
         .flatten()
@@ -54,11 +55,11 @@ pub async fn for_expansion(api: &Api, seen: &mut Snapshot) -> Result<(), Failure
     Ok(())
 }
 
-fn of_set(seen: &Snapshot, in_range: bool) -> impl Iterator<Item = &Volume> {
-    let set = &seen.objects.stateful_set;
-    let claims = seen.storage.volumes.known().into_iter().flatten();
+fn claims_of_set(snapshot: &Snapshot, in_range: bool) -> impl Iterator<Item = &PvcDetails> {
+    let set = &snapshot.objects.stateful_set;
+    let claims = snapshot.storage.volumes.known().into_iter().flatten();
     claims.filter(move |claim| {
         set.ordinal_of_claim(&claim.name)
-            .is_some_and(|ordinal| set.wants(ordinal) == in_range)
+            .is_some_and(|ordinal| set.includes_ordinal(ordinal) == in_range)
     })
 }

@@ -1,11 +1,11 @@
-//! The screen of `backup logs`.
+//! The output of `backup logs`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
-use super::Screen;
-use super::style::Label;
-use super::styled::Styled;
+use super::CommandOutput;
+use super::style::TextStyle;
+use super::styled::StyledText;
 use crate::carry_out::backup::logs::CopiedLogs;
 use crate::failure::Exit;
 
@@ -19,13 +19,15 @@ pub struct BackupLogs {
     /// The server whose logs were copied.
     pub pod: String,
     /// The files in the folder that are new, or were replaced by longer ones.
-    pub copied: Vec<String>,
-    /// Their compressed size.
+    #[serde(rename = "copied")]
+    pub copied_files: Vec<String>,
+    /// The compressed size of the copied files.
     pub size_bytes: u64,
     /// The last second that the stored logs cover.
     pub until: Timestamp,
-    /// The server encrypts its logs, and these copies are not encrypted.
-    pub decrypted: bool,
+    /// Whether the server encrypts its binary logs while the copies are not encrypted.
+    #[serde(rename = "decrypted")]
+    pub is_decrypted: bool,
 }
 
 impl BackupLogs {
@@ -35,47 +37,48 @@ impl BackupLogs {
             backup,
             folder,
             pod: copied.pod,
-            copied: copied.files,
+            copied_files: copied.files,
             size_bytes: copied.size_bytes,
-            until: copied.began - SignedDuration::from_secs(1),
-            decrypted: copied.was_decrypted,
+            until: copied.complete_until - SignedDuration::from_secs(1),
+            is_decrypted: copied.was_decrypted,
         }
     }
 }
 
-impl Screen for BackupLogs {
+impl CommandOutput for BackupLogs {
     const KIND: &'static str = "BackupLogs";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         let Self {
             folder, pod, until, ..
         } = self;
-        let copied = match self.copied.len() {
+        let copied = match self.copied_files.len() {
             0 => format!("{pod} has logged nothing new."),
             1 => format!("Copied 1 binary log of {pod}."),
             count => format!("Copied {count} binary logs of {pod}."),
         };
-        out.hanging(
+        out.push_wrapped(
             Vec::new(),
-            Label::Good,
+            TextStyle::Good,
             &format!("{copied} {folder} has the changes until {until}."),
         );
-        if self.decrypted {
+
+        if self.is_decrypted {
             let warning = format!(
                 "{pod} encrypts its binary logs, and the copies are not encrypted: protect {folder}."
             );
-            out.hanging(Vec::new(), Label::Warning, &warning);
+            out.push_wrapped(Vec::new(), TextStyle::Warning, &warning);
         }
     }
 
-    fn names(&self) -> Vec<String> {
-        self.copied
+    fn name_lines(&self) -> Vec<String> {
+        self.copied_files
             .iter()
             .map(|file| format!("{}/{file}", self.folder))
             .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

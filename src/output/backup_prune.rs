@@ -3,14 +3,14 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Screen;
-use super::age::age;
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
-use crate::decide::backup::prune::{JudgedBackup, PrunePlan, PruneVerdict};
+use super::CommandOutput;
+use super::age::format_age;
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
+use crate::decide::backup::prune::{BackupWithVerdict, PrunePlan, PruneVerdict};
 use crate::failure::Exit;
-use crate::model::backup::place::Place;
-use crate::model::transfer::Bytes;
+use crate::model::backup::place::BackupLocation;
+use crate::model::transfer::ByteSize;
 
 /// The backups of a folder, and which of them are deleted.
 #[derive(Debug, Serialize)]
@@ -18,13 +18,16 @@ use crate::model::transfer::Bytes;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PrunedBackups {
     pub folder: String,
-    pub taken: Timestamp,
-    /// Nothing was deleted.
-    pub dry_run: bool,
-    /// By cluster, the newest first.
+    #[serde(rename = "taken")]
+    pub checked_at: Timestamp,
+    /// Whether this is a dry run, in which nothing was deleted.
+    #[serde(rename = "dryRun")]
+    pub is_dry_run: bool,
+    /// The backups, grouped by cluster, the newest first.
     pub backups: Vec<PrunedBackup>,
     /// How many files were left alone because they are not backups of this program.
-    pub other_files: usize,
+    #[serde(rename = "otherFiles")]
+    pub other_file_count: usize,
 }
 
 #[derive(Debug, Serialize)]
@@ -32,17 +35,18 @@ pub struct PrunedBackups {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PrunedBackup {
     pub name: String,
-    /// `NAMESPACE/NAME`.
+    /// The cluster of the backup, as `NAMESPACE/NAME`.
     pub cluster: String,
     pub as_of: Timestamp,
     pub size_bytes: u64,
-    pub deleted: bool,
-    /// Why it stays, unless `--keep` is the reason.
+    #[serde(rename = "deleted")]
+    pub is_deleted: bool,
+    /// Why the backup is kept, unless `--keep` is the reason.
     pub reason: Option<String>,
 }
 
-impl From<&JudgedBackup> for PrunedBackup {
-    fn from(backup: &JudgedBackup) -> Self {
+impl From<&BackupWithVerdict> for PrunedBackup {
+    fn from(backup: &BackupWithVerdict) -> Self {
         let reason = match &backup.verdict {
             PruneVerdict::Newest => Some("the newest good backup".to_owned()),
             PruneVerdict::LastOfDatabase(name) => {
@@ -51,12 +55,13 @@ impl From<&JudgedBackup> for PrunedBackup {
             PruneVerdict::Damaged => Some("damaged, and not counted".to_owned()),
             PruneVerdict::Retained | PruneVerdict::Delete => None,
         };
+
         Self {
             name: backup.name.clone(),
             cluster: backup.cluster.clone(),
             as_of: backup.as_of,
             size_bytes: backup.size_bytes,
-            deleted: backup.verdict == PruneVerdict::Delete,
+            is_deleted: backup.verdict == PruneVerdict::Delete,
             reason,
         }
     }
@@ -64,85 +69,97 @@ impl From<&JudgedBackup> for PrunedBackup {
 
 impl PrunedBackups {
     #[must_use]
-    pub fn new(folder: &Place, plan: &PrunePlan, dry_run: bool, taken: Timestamp) -> Self {
+    pub fn new(
+        folder: &BackupLocation,
+        plan: &PrunePlan,
+        is_dry_run: bool,
+        checked_at: Timestamp,
+    ) -> Self {
         Self {
             folder: folder.to_string(),
-            taken,
-            dry_run,
+            checked_at,
+            is_dry_run,
             backups: plan.backups.iter().map(Into::into).collect(),
-            other_files: plan.other_files,
+            other_file_count: plan.other_file_count,
         }
     }
 
-    fn deleted(&self) -> impl Iterator<Item = &PrunedBackup> {
-        self.backups.iter().filter(|backup| backup.deleted)
+    fn deleted_backups(&self) -> impl Iterator<Item = &PrunedBackup> {
+        self.backups.iter().filter(|backup| backup.is_deleted)
     }
 
-    /// `2 of 9 backups (1.2 GiB)`.
+    /// Describes what is deleted, such as `2 of 9 backups (1.2 GiB)`.
     #[must_use]
-    pub fn deleted_in_words(&self) -> String {
-        let size = Bytes(self.deleted().map(|backup| backup.size_bytes).sum());
+    pub fn describe_deletions(&self) -> String {
+        let size = ByteSize(self.deleted_backups().map(|backup| backup.size_bytes).sum());
         format!(
             "{} of {} backups ({size})",
-            self.deleted().count(),
+            self.deleted_backups().count(),
             self.backups.len()
         )
     }
 
-    pub fn show_plan(&self, out: &mut Styled) {
-        let columns =
-            ["BACKUP", "CLUSTER", "AGE", "SIZE", "ACTION"].map(|head| Column { head, yields: 0 });
+    pub fn render_plan(&self, out: &mut StyledText) {
+        let columns = ["BACKUP", "CLUSTER", "AGE", "SIZE", "ACTION"].map(|header| Column {
+            header,
+            drop_priority: 0,
+        });
         let row = |backup: &PrunedBackup| {
             let action = match &backup.reason {
-                _ if backup.deleted => Span::new(Label::Warning, "delete"),
+                _ if backup.is_deleted => Span::new(TextStyle::Warning, "delete"),
                 Some(reason) => Span::plain(format!("keep: {reason}")),
                 None => Span::plain("keep"),
             };
             vec![
                 Span::plain(&backup.name),
                 Span::plain(&backup.cluster),
-                Span::plain(age(backup.as_of, self.taken)),
-                Span::plain(Bytes(backup.size_bytes).to_string()),
+                Span::plain(format_age(backup.as_of, self.checked_at)),
+                Span::plain(ByteSize(backup.size_bytes).to_string()),
                 action,
             ]
         };
+
         if !self.backups.is_empty() {
-            out.table(&columns, &self.backups.iter().map(row).collect::<Vec<_>>());
+            out.push_table(&columns, &self.backups.iter().map(row).collect::<Vec<_>>());
             out.end_line();
         }
-        if self.other_files > 0 {
+
+        if self.other_file_count > 0 {
             let text = format!(
                 "Files that stay because they are no backups of this program: {}.",
-                self.other_files
+                self.other_file_count
             );
-            out.hanging(Vec::new(), Label::Plain, &text);
+            out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
         }
     }
 }
 
-impl Screen for PrunedBackups {
+impl CommandOutput for PrunedBackups {
     const KIND: &'static str = "BackupPrune";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        let (folder, deleted) = (&self.folder, self.deleted_in_words());
-        let has_deletions = self.deleted().next().is_some();
-        if self.dry_run || !has_deletions {
-            self.show_plan(out);
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        let folder = &self.folder;
+        let deleted = self.describe_deletions();
+        let has_deletions = self.deleted_backups().next().is_some();
+        if self.is_dry_run || !has_deletions {
+            self.render_plan(out);
         }
 
-        let text = match (has_deletions, self.dry_run) {
+        let text = match (has_deletions, self.is_dry_run) {
             (false, _) => format!("There is nothing to delete in {folder}."),
             (true, true) => format!("{deleted} would be deleted from {folder} (dry run)."),
             (true, false) => format!("Deleted {deleted} from {folder}."),
         };
-        out.hanging(Vec::new(), Label::Plain, &text);
+        out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
     }
 
-    fn names(&self) -> Vec<String> {
-        self.deleted().map(|backup| backup.name.clone()).collect()
+    fn name_lines(&self) -> Vec<String> {
+        self.deleted_backups()
+            .map(|backup| backup.name.clone())
+            .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

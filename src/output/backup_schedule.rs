@@ -3,10 +3,10 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Screen;
-use super::style::Label;
-use super::styled::Styled;
-use crate::cli::global::Format;
+use super::CommandOutput;
+use super::style::TextStyle;
+use super::styled::StyledText;
+use crate::cli::global::OutputFormat;
 use crate::decide::schedules::{ScheduleName, SchedulePlan, object_reference};
 use crate::failure::Exit;
 use crate::model::names::Target;
@@ -20,41 +20,44 @@ pub struct ScheduleChange {
     pub namespace: String,
     pub name: String,
     pub schedule: String,
-    /// `null`: the schedule is removed.
-    pub settings: Option<ScheduledBackups>,
+    /// The new settings of the schedule. `null` if the schedule is removed.
+    pub settings: Option<ScheduleSettingsStatus>,
     pub changes: Vec<ChangedObject>,
     pub notes: Vec<String>,
-    /// Nothing was changed.
-    pub dry_run: bool,
-    /// The Job that has made a backup at once.
+    /// Whether this is a dry run, in which nothing was changed.
+    #[serde(rename = "dryRun")]
+    pub is_dry_run: bool,
+    /// The Job that made a backup immediately, if any.
     pub job: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ScheduledBackups {
+#[cfg_attr(test, schemars(rename = "ScheduledBackups"))]
+pub struct ScheduleSettingsStatus {
     pub cron: String,
-    /// When binary logs are copied. `null`: never.
+    /// The cron schedule on which binary logs are copied. `null` if they are not copied.
     pub logs_cron: Option<String>,
-    /// The argument for `backup list`.
+    /// Where the backups are stored, in the form that `backup list` accepts.
     pub storage: String,
     /// Which backups are kept, in words.
-    pub keep: String,
+    #[serde(rename = "keep")]
+    pub retention: String,
 }
 
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChangedObject {
-    /// `create`, `update`, `replace` or `delete`.
+    /// What happens to the object: `create`, `update`, `replace` or `delete`.
     pub action: &'static str,
-    /// `KIND/NAME`.
+    /// The changed object, as `KIND/NAME`.
     pub object: String,
 }
 
 impl ScheduleChange {
     #[must_use]
-    pub fn planned(target: &Target, schedule: &ScheduleName, plan: &SchedulePlan) -> Self {
+    pub fn from_plan(target: &Target, schedule: &ScheduleName, plan: &SchedulePlan) -> Self {
         let changes = plan.changes.iter().map(|change| ChangedObject {
             action: change.verb(),
             object: object_reference(change.object()),
@@ -62,12 +65,13 @@ impl ScheduleChange {
         let settings = plan
             .wanted
             .as_ref()
-            .map(|(request, wanted)| ScheduledBackups {
+            .map(|(request, wanted)| ScheduleSettingsStatus {
                 cron: request.cron.to_string(),
                 logs_cron: wanted.logs_cron.as_ref().map(ToString::to_string),
                 storage: request.storage.to_string(),
-                keep: request.retention.to_string(),
+                retention: request.retention.to_string(),
             });
+
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
@@ -77,48 +81,55 @@ impl ScheduleChange {
             notes: plan
                 .wanted
                 .iter()
-                .flat_map(|(_, it)| it.notes.clone())
+                .flat_map(|(_, wanted)| wanted.notes.clone())
                 .collect(),
-            dry_run: true,
+            is_dry_run: true,
             job: None,
         }
     }
 
-    pub fn show_plan(&self, out: &mut Styled) {
+    pub fn render_plan(&self, out: &mut StyledText) {
         let cluster = format!("{}/{}", self.namespace, self.name);
         let summary = match &self.settings {
             None => format!(
                 "Remove the schedule {} of {cluster}. Its backups stay.",
                 self.schedule
             ),
-            Some(it) => format!(
+            Some(settings) => format!(
                 "Back up {cluster} to {} at '{}', and keep {}.",
-                it.storage, it.cron, it.keep
+                settings.storage, settings.cron, settings.retention
             ),
         };
-        out.hanging(Vec::new(), Label::Plain, &summary);
-        if let Some(cron) = self.settings.as_ref().and_then(|it| it.logs_cron.as_ref()) {
-            out.line(Label::Plain, format!("Copy its binary logs at '{cron}'."));
+        out.push_wrapped(Vec::new(), TextStyle::Plain, &summary);
+        if let Some(cron) = self
+            .settings
+            .as_ref()
+            .and_then(|settings| settings.logs_cron.as_ref())
+        {
+            out.push_line(
+                TextStyle::Plain,
+                format!("Copy its binary logs at '{cron}'."),
+            );
         }
 
         out.end_line();
         for ChangedObject { action, object } in &self.changes {
-            out.line(Label::Plain, format!("  {action:<8}{object}"));
+            out.push_line(TextStyle::Plain, format!("  {action:<8}{object}"));
         }
         out.end_line();
         for note in &self.notes {
-            out.hanging(Vec::new(), Label::Warning, note);
+            out.push_wrapped(Vec::new(), TextStyle::Warning, note);
         }
     }
 }
 
-impl Screen for ScheduleChange {
+impl CommandOutput for ScheduleChange {
     const KIND: &'static str = "BackupSchedule";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        if self.dry_run {
-            self.show_plan(out);
-            return out.line(Label::Plain, "Nothing was changed (dry run).");
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        if self.is_dry_run {
+            self.render_plan(out);
+            return out.push_line(TextStyle::Plain, "Nothing was changed (dry run).");
         }
 
         let Self { name, schedule, .. } = self;
@@ -132,29 +143,40 @@ impl Screen for ScheduleChange {
                 "The schedule {schedule} is in place: `kubectl mariadb backup show {name}` shows its last success."
             ),
         };
-        out.hanging(Vec::new(), Label::Good, &text);
+        out.push_wrapped(Vec::new(), TextStyle::Good, &text);
     }
 
-    fn names(&self) -> Vec<String> {
-        self.changes.iter().map(|it| it.object.clone()).collect()
+    fn name_lines(&self) -> Vec<String> {
+        self.changes
+            .iter()
+            .map(|change| change.object.clone())
+            .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }
 
-/// Manifests for `kubectl apply`. `None`: there are none, or the format is for users.
+/// Formats manifests for `kubectl apply`. `None` if there are none, or if the format is not JSON or
+/// YAML.
 #[must_use]
-pub fn manifests_text(format: Format, manifests: &[&Value]) -> Option<String> {
+pub fn format_manifests(format: OutputFormat, manifests: &[&Value]) -> Option<String> {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": manifests});
     match format {
         _ if manifests.is_empty() => None,
-        Format::Table | Format::Wide | Format::Name => None,
-        Format::Json => Some(format!("{list:#}\n")),
-        Format::Jsonl => Some(manifests.iter().map(|it| format!("{it}\n")).collect()),
-        Format::Yaml => {
-            let to_yaml = |it| serde_saphyr::to_string(it).expect("JSON values are valid in YAML");
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => None,
+        OutputFormat::Json => Some(format!("{list:#}\n")),
+        OutputFormat::Jsonl => Some(
+            manifests
+                .iter()
+                .map(|manifest| format!("{manifest}\n"))
+                .collect(),
+        ),
+        OutputFormat::Yaml => {
+            let to_yaml = |manifest| {
+                serde_saphyr::to_string(manifest).expect("JSON values are valid in YAML")
+            };
             Some(
                 manifests
                     .iter()

@@ -1,43 +1,49 @@
-//! The screen of `backup show`.
+//! The output of `backup show`.
 
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Screen;
-use super::age::age;
-use super::operator_restore::{RestoreStatus, show_restores};
+use super::CommandOutput;
+use super::age::format_age;
+use super::operator_restore::{RestoreStatus, render_restores};
 use super::status::LastBackupStatus;
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
-use crate::decide::backup::logs::Window;
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
+use crate::decide::backup::logs::RestorableRange;
 use crate::decide::backup::operator_restore::RestoreRun;
-use crate::decide::schedules::{Schedule, ScheduleState};
+use crate::decide::schedules::{BackupSchedule, ScheduleState};
 use crate::failure::Exit;
-use crate::model::backup::Backup;
+use crate::model::backup::BackupDescription;
 use crate::model::fact::{Fact, Why};
 use crate::model::schedule::BackupCronJob;
 use crate::model::snapshot::Snapshot;
 
-/// What is recorded about the backups of a cluster. Of a backup, only the description and the stored logs are read.
+/// What is recorded about the backups of a cluster. Only descriptions and stored binary logs are
+/// read, not the backups themselves.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BackupSummary {
     pub namespace: String,
     pub name: String,
-    pub taken: Timestamp,
-    /// `false`: the cluster of the backup of `--from` does not exist in this namespace.
+    #[serde(rename = "taken")]
+    pub checked_at: Timestamp,
+    /// Whether the cluster exists. `false` if the backup given with `--from` is of a cluster that
+    /// does not exist in this namespace.
     pub cluster_exists: bool,
-    /// The newest one of `backup create` or of mariadb-operator.
+    /// The newest backup made by `backup create` or by mariadb-operator.
     pub last_backup: Option<LastBackupStatus>,
-    /// Of the backup of `--from`, or of the last one of `backup create`.
-    pub window: Option<RestoreWindow>,
+    /// The times that can be restored from the backup given with `--from`, or from the last backup
+    /// of `backup create`.
+    #[serde(rename = "window")]
+    pub restore_window: Option<RestoreWindow>,
     pub schedules: Vec<ScheduleStatus>,
     /// The `Restore` objects of mariadb-operator, the newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<RestoreStatus>,
     /// What could not be read, and why.
-    pub unread: Vec<String>,
+    #[serde(rename = "unread")]
+    pub read_errors: Vec<String>,
 }
 
 /// The times that can be restored from one backup.
@@ -48,22 +54,23 @@ pub struct RestoreWindow {
     pub backup: String,
     pub from: Timestamp,
     pub until: Timestamp,
-    /// Why no later time can be restored. `null`: the window reaches until now.
-    pub limit: Option<String>,
+    /// Why no later time can be restored. `null` if the window extends to the present.
+    #[serde(rename = "limit")]
+    pub limit_reason: Option<String>,
     /// Whether the binary logs beside the backup were read; that requires `--from`.
     pub includes_stored_logs: bool,
-    /// The last second that can be restored from those logs alone.
+    /// The last second that can be restored from the stored binary logs alone, without the cluster.
     pub stored_until: Option<Timestamp>,
 }
 
 impl RestoreWindow {
     #[must_use]
-    pub fn new(backup: String, window: Window) -> Self {
+    pub fn new(backup: String, window: RestorableRange) -> Self {
         Self {
             backup,
             from: window.from,
             until: window.until,
-            limit: window.limit,
+            limit_reason: window.limit_reason,
             includes_stored_logs: true,
             stored_until: window.stored_until,
         }
@@ -77,7 +84,8 @@ impl RestoreWindow {
             ..
         } = self;
         let any_second = format!("With {backup} and --to-time, any second from {from} until");
-        match (&self.limit, self.stored_until) {
+
+        match (&self.limit_reason, self.stored_until) {
             (None, None) => format!("{any_second} now can be restored."),
             (None, Some(stored)) => {
                 format!("{any_second} now can be restored; without the cluster, until {stored}.")
@@ -95,36 +103,36 @@ impl RestoreWindow {
     }
 }
 
-/// An object that makes backups.
+/// A CronJob or an object of mariadb-operator that makes backups.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ScheduleStatus {
-    /// `KIND/NAME`.
+    /// The object that defines the schedule, as `KIND/NAME`.
     pub object: String,
-    /// `null`: it runs once.
+    /// The cron schedule. `null` if the object makes a single backup.
     pub cron: Option<String>,
-    /// The argument for `backup list`.
+    /// Where the backups are stored, in the form that `backup list` accepts.
     pub storage: Option<String>,
     pub last_success: Option<Timestamp>,
-    /// `ok`, `pending`, `running`, `suspended`, `failed` or `late`.
+    /// The state of the schedule: `ok`, `pending`, `running`, `suspended`, `failed` or `late`.
     pub state: &'static str,
-    /// Why it has failed, or is late.
+    /// Why the schedule has failed or is late.
     pub problem: Option<String>,
-    /// It copies binary logs, and makes no backups.
+    /// Whether the schedule copies binary logs instead of making backups.
     pub copies_logs: bool,
 }
 
-impl From<Schedule> for ScheduleStatus {
+impl From<BackupSchedule> for ScheduleStatus {
     fn from(
-        Schedule {
-            object,
+        BackupSchedule {
+            object_reference,
             cron,
             storage,
             last_success,
             state,
             copies_logs,
-        }: Schedule,
+        }: BackupSchedule,
     ) -> Self {
         let (state, problem) = match state {
             ScheduleState::Ok => ("ok", None),
@@ -134,8 +142,9 @@ impl From<Schedule> for ScheduleStatus {
             ScheduleState::Failed(why) => ("failed", Some(why)),
             ScheduleState::Late(why) => ("late", Some(why)),
         };
+
         Self {
-            object,
+            object: object_reference,
             cron,
             storage,
             last_success,
@@ -147,48 +156,56 @@ impl From<Schedule> for ScheduleStatus {
 }
 
 impl BackupSummary {
-    /// Of a backup whose cluster is gone.
+    /// The summary for a backup whose cluster no longer exists.
     #[must_use]
-    pub fn without_cluster(backup: &Backup, window: RestoreWindow, now: Timestamp) -> Self {
+    pub fn without_cluster(
+        backup: &BackupDescription,
+        window: RestoreWindow,
+        now: Timestamp,
+    ) -> Self {
         let (namespace, name) = match &backup.origin {
             Some(origin) => (origin.namespace.clone(), origin.name.clone()),
             None => ("?".to_owned(), "?".to_owned()),
         };
+
         Self {
             namespace,
             name,
-            taken: now,
+            checked_at: now,
             cluster_exists: false,
             last_backup: None,
-            window: Some(window),
+            restore_window: Some(window),
             schedules: Vec::new(),
             restores: Vec::new(),
-            unread: Vec::new(),
+            read_errors: Vec::new(),
         }
     }
 
     #[must_use]
     pub fn new(
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         cron_jobs: &Fact<Vec<BackupCronJob>>,
-        window: Option<RestoreWindow>,
+        restore_window: Option<RestoreWindow>,
     ) -> Self {
-        let (objects, now) = (&seen.objects, seen.taken);
-        let operated = objects
+        let objects = &snapshot.objects;
+        let now = snapshot.taken_at;
+        let operator_backups = objects
             .manager
             .operator()
             .map(|operator| operator.backups.known());
-        let of_operator = || operated.into_iter().flatten().flatten();
-        let schedules =
-            of_operator().map(|backup| Schedule::of_operator(backup, objects.manager.view(), now));
+        let known_operator_backups = || operator_backups.into_iter().flatten().flatten();
+        let schedules = known_operator_backups().map(|backup| {
+            BackupSchedule::from_operator_backup(backup, objects.manager.operator_view(), now)
+        });
         let schedules = schedules.chain(
             cron_jobs
                 .known()
                 .into_iter()
                 .flatten()
-                .map(|job| Schedule::of_cron_job(job, now)),
+                .map(|job| BackupSchedule::from_cron_job(job, now)),
         );
-        let logs = seen.members.values().find_map(|member| {
+
+        let binlog_error = snapshot.members.values().find_map(|member| {
             member
                 .server
                 .known()
@@ -200,28 +217,29 @@ impl BackupSummary {
                 .err()
         });
         let unread = [
-            ("the journal", objects.undertaking.known().err()),
+            ("the journal", objects.journal_summary.known().err()),
             ("CronJobs", cron_jobs.known().err()),
             (
                 "the backups of mariadb-operator",
-                operated.and_then(Result::err),
+                operator_backups.and_then(Result::err),
             ),
             (
                 "their Jobs",
-                of_operator().find_map(|backup| backup.runs.known().err()),
+                known_operator_backups().find_map(|backup| backup.runs.known().err()),
             ),
-            ("the beginning of a binary log", logs),
+            ("the beginning of a binary log", binlog_error),
         ];
+
         Self {
-            namespace: seen.target.namespace.clone(),
-            name: seen.target.name.clone(),
-            taken: now,
+            namespace: snapshot.target.namespace.clone(),
+            name: snapshot.target.name.clone(),
+            checked_at: now,
             cluster_exists: true,
-            last_backup: seen.last_backup().map(Into::into),
-            window,
+            last_backup: snapshot.last_backup().map(Into::into),
+            restore_window,
             restores: Vec::new(),
             schedules: schedules.map(Into::into).collect(),
-            unread: unread
+            read_errors: unread
                 .into_iter()
                 .filter_map(|(what, why)| Some(format!("{what}: {}", why?)))
                 .collect(),
@@ -232,59 +250,65 @@ impl BackupSummary {
     pub fn with_restores(mut self, restores: Result<Vec<RestoreRun>, Why>) -> Self {
         match restores {
             Ok(runs) => self.restores = runs.into_iter().map(Into::into).collect(),
-            // They say nothing about backups, and roles written for earlier releases lack them.
+            // Restores say nothing about backups, and roles written for earlier releases lack the
+            // permission.
             Err(Why::Forbidden(_)) => {}
-            Err(why) => self.unread.push(format!("Restore objects: {why}")),
+            Err(why) => self.read_errors.push(format!("Restore objects: {why}")),
         }
         self
     }
 
-    /// When the newest backup was made, and where it is or what has made it.
-    fn newest(&self) -> Option<(Timestamp, &str)> {
+    /// The time of the newest backup, with its location or the schedule that made it.
+    fn newest_backup(&self) -> Option<(Timestamp, &str)> {
         let scheduled = self
             .schedules
             .iter()
             .filter(|schedule| !schedule.copies_logs)
             .filter_map(|schedule| Some((schedule.last_success?, schedule.object.as_str())));
-        let named = self
-            .window
+        let requested = self
+            .restore_window
             .iter()
             .filter(|window| window.includes_stored_logs);
-        let named = named.map(|window| (window.from, window.backup.as_str()));
+        let requested = requested.map(|window| (window.from, window.backup.as_str()));
+
         scheduled
             .chain(
                 self.last_backup
                     .iter()
-                    .map(|last| (last.as_of, last.place.as_str())),
+                    .map(|last| (last.as_of, last.location.as_str())),
             )
             .max()
-            .or_else(|| named.max())
+            .or_else(|| requested.max())
     }
 
-    fn show_schedules(&self, out: &mut Styled) {
-        let columns = ["SCHEDULE", "CRON", "STATE", "LAST SUCCESS", "STORAGE"]
-            .map(|head| Column { head, yields: 0 });
+    fn render_schedules(&self, out: &mut StyledText) {
+        let columns =
+            ["SCHEDULE", "CRON", "STATE", "LAST SUCCESS", "STORAGE"].map(|header| Column {
+                header,
+                drop_priority: 0,
+            });
         let row = |schedule: &ScheduleStatus| {
             vec![
                 Span::plain(&schedule.object),
                 Span::plain(schedule.cron.as_deref().unwrap_or("once")),
                 Span::new(
                     if schedule.problem.is_some() {
-                        Label::Error
+                        TextStyle::Error
                     } else {
-                        Label::Plain
+                        TextStyle::Plain
                     },
                     schedule.state,
                 ),
                 Span::plain(schedule.last_success.map_or_else(
                     || "none".to_owned(),
-                    |at| format!("{} ago", age(at, self.taken)),
+                    |at| format!("{} ago", format_age(at, self.checked_at)),
                 )),
                 Span::plain(schedule.storage.as_deref().unwrap_or("?")),
             ]
         };
+
         out.end_line();
-        out.table(
+        out.push_table(
             &columns,
             &self.schedules.iter().map(row).collect::<Vec<_>>(),
         );
@@ -293,81 +317,89 @@ impl BackupSummary {
             .iter()
             .filter_map(|schedule| Some((&schedule.object, schedule.problem.as_ref()?)))
         {
-            out.hanging(Vec::new(), Label::Error, &format!("{object}: {problem}"));
+            out.push_wrapped(
+                Vec::new(),
+                TextStyle::Error,
+                &format!("{object}: {problem}"),
+            );
         }
-        out.hanging(
+
+        out.push_wrapped(
             Vec::new(),
-            Label::Plain,
+            TextStyle::Plain,
             "`kubectl mariadb backup list STORAGE` shows the files, and `backup verify` tests one.",
         );
     }
 }
 
-impl Screen for BackupSummary {
+impl CommandOutput for BackupSummary {
     const KIND: &'static str = "BackupSummary";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         let Self {
             namespace, name, ..
         } = self;
-        match self.newest() {
-            _ if !self.cluster_exists => out.hanging(
+        match self.newest_backup() {
+            _ if !self.cluster_exists => out.push_wrapped(
                 Vec::new(),
-                Label::Warning,
+                TextStyle::Warning,
                 "No cluster was found in this namespace: create one from your manifests, and restore into it.",
             ),
-            Some((at, place)) => out.hanging(
+            Some((at, place)) => out.push_wrapped(
                 Vec::new(),
-                Label::Plain,
-                &format!("{namespace}/{name} was last backed up {} ago: {place}", age(at, self.taken)),
+                TextStyle::Plain,
+                &format!("{namespace}/{name} was last backed up {} ago: {place}", format_age(at, self.checked_at)),
             ),
-            None => out.hanging(
+            None => out.push_wrapped(
                 Vec::new(),
-                Label::Error,
+                TextStyle::Error,
                 &format!("No backup of {namespace}/{name} is known: `kubectl mariadb backup create {name}` makes one."),
             ),
         }
-        if let Some(window) = &self.window {
-            out.hanging(Vec::new(), Label::Plain, &window.describe());
+
+        if let Some(window) = &self.restore_window {
+            out.push_wrapped(Vec::new(), TextStyle::Plain, &window.describe());
         }
         if !self.cluster_exists {
             return;
         }
+
         if self.schedules.is_empty() {
-            out.hanging(
+            out.push_wrapped(
                 Vec::new(),
-                Label::Warning,
+                TextStyle::Warning,
                 "No schedule was found in this namespace.",
             );
         } else {
-            self.show_schedules(out);
+            self.render_schedules(out);
         }
-        show_restores(&self.restores, self.taken, out);
-        for unread in &self.unread {
-            out.hanging(
+
+        render_restores(&self.restores, self.checked_at, out);
+        for unread in &self.read_errors {
+            out.push_wrapped(
                 Vec::new(),
-                Label::Warning,
+                TextStyle::Warning,
                 &format!("Could not read {unread}"),
             );
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         self.schedules
             .iter()
             .map(|schedule| schedule.object.clone())
             .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         if self
             .schedules
             .iter()
             .any(|schedule| schedule.problem.is_some())
         {
             Exit::Unhealthy
-        } else if self.unread.is_empty() {
-            self.newest().map_or(Exit::Unhealthy, |_| Exit::Ok)
+        } else if self.read_errors.is_empty() {
+            self.newest_backup().map_or(Exit::Unhealthy, |_| Exit::Ok)
         } else {
             Exit::Unobserved
         }

@@ -3,27 +3,29 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Screen;
-use super::status::{Role, Status};
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
-use crate::decide::can_stop::{Answer, StopDecision, StopReason, Weight};
+use super::CommandOutput;
+use super::status::{ClusterStatusReport, Role};
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
+use crate::decide::can_stop::{ReasonWeight, StopAnswer, StopDecision, StopReason};
 use crate::failure::Exit;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-/// Whether something may be stopped now.
+/// Whether a pod, node or zone can be stopped now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct CanStop {
-    /// `pod shop/db-2`, `node n1`, `zone eu-1a`.
-    pub question: String,
+#[cfg_attr(test, schemars(rename = "CanStop"))]
+pub struct CanStopReport {
+    /// What is to be stopped, such as `pod shop/db-2`, `node n1` or `zone eu-1a`.
+    #[serde(rename = "question")]
+    pub subject: String,
     /// The worst answer of all clusters.
-    pub answer: Answer,
-    /// 0 yes, 5 no, 4 unknown, 8 unknown because a permission is missing.
+    pub answer: StopAnswer,
+    /// The exit code: 0 yes, 5 no, 4 unknown, 8 unknown because a permission is missing.
     pub exit_code: u8,
-    /// Each cluster that has a pod there. Empty: no MariaDB pod runs there.
+    /// The clusters that have a pod to be stopped. Empty if no MariaDB pod is affected.
     pub clusters: Vec<CanStopCluster>,
     /// What was not checked, or could not be.
     pub notes: Vec<String>,
@@ -39,10 +41,10 @@ pub struct CanStop {
 pub struct CanStopCluster {
     pub namespace: String,
     pub name: String,
-    pub answer: Answer,
-    /// When the checks began on which the answer is based. One is enough for a no.
+    pub answer: StopAnswer,
+    /// The start times of the checks on which the answer is based. One check is enough for a no.
     #[serde(rename = "looks")]
-    pub checks: Vec<Timestamp>,
+    pub check_times: Vec<Timestamp>,
     pub reasons: Vec<CanStopReason>,
     pub pods: Vec<CanStopPod>,
 }
@@ -55,9 +57,9 @@ pub struct CanStopPod {
     pub name: String,
     pub node: Option<String>,
     pub role: Option<Role>,
-    /// One or two words for people. The text may change.
+    /// The state of the pod in one or two words, for display. The text may change between releases.
     pub state: String,
-    pub answer: Answer,
+    pub answer: StopAnswer,
     pub reasons: Vec<CanStopReason>,
 }
 
@@ -66,8 +68,8 @@ pub struct CanStopPod {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CanStopReason {
-    pub weight: Weight,
-    /// For people. The text may change.
+    pub weight: ReasonWeight,
+    /// The reason as a sentence, for display. The text may change between releases.
     pub text: String,
 }
 
@@ -81,53 +83,60 @@ impl From<&StopReason> for CanStopReason {
 }
 
 impl CanStopCluster {
-    /// `status` is the document of the last check.
+    /// Builds the answer for one cluster. `status` is the status document of the last check.
     #[must_use]
-    pub fn new(checks: &[&Snapshot], status: &Status, decision: &StopDecision) -> Self {
+    pub fn new(
+        checks: &[&Snapshot],
+        status: &ClusterStatusReport,
+        decision: &StopDecision,
+    ) -> Self {
         let pod = |(ordinal, reasons): (&Ordinal, &Vec<StopReason>)| {
-            let known = status.pods.iter().find(|pod| pod.ordinal == ordinal.0);
+            let pod_status = status.pods.iter().find(|pod| pod.ordinal == ordinal.0);
             CanStopPod {
-                name: ordinal.pod(&status.name),
-                node: known.and_then(|pod| pod.node.clone()),
-                role: known.and_then(|pod| pod.role),
-                state: known.map_or_else(|| "no pod".to_owned(), |pod| pod.state.clone()),
-                answer: decision.answer_of(*ordinal),
+                name: ordinal.pod_name(&status.name),
+                node: pod_status.and_then(|pod| pod.node.clone()),
+                role: pod_status.and_then(|pod| pod.role),
+                state: pod_status.map_or_else(|| "no pod".to_owned(), |pod| pod.state.clone()),
+                answer: decision.answer_for_pod(*ordinal),
                 reasons: reasons.iter().map(Into::into).collect(),
             }
         };
+
         Self {
             namespace: status.namespace.clone(),
             name: status.name.clone(),
             answer: decision.answer(),
-            checks: checks.iter().map(|check| check.taken).collect(),
-            reasons: decision.whole.iter().map(Into::into).collect(),
-            pods: decision.pods.iter().map(pod).collect(),
+            check_times: checks.iter().map(|check| check.taken_at).collect(),
+            reasons: decision.cluster_reasons.iter().map(Into::into).collect(),
+            pods: decision.pod_reasons.iter().map(pod).collect(),
         }
     }
 }
 
-impl CanStop {
-    /// `forbidden`: facts are unknown because a permission is missing.
+impl CanStopReport {
+    /// Combines the answers of all clusters. `is_forbidden` means that facts are unknown because a
+    /// permission is missing.
     #[must_use]
     pub fn new(
-        question: String,
+        subject: String,
         clusters: Vec<CanStopCluster>,
         notes: Vec<String>,
-        forbidden: bool,
+        is_forbidden: bool,
     ) -> Self {
         let answer = clusters
             .iter()
             .map(|cluster| cluster.answer)
             .max()
-            .unwrap_or(Answer::Yes);
+            .unwrap_or(StopAnswer::Yes);
         let exit = match answer {
-            Answer::Yes => Exit::Ok,
-            Answer::No => Exit::Refused,
-            Answer::Unknown if forbidden => Exit::Forbidden,
-            Answer::Unknown => Exit::Unobserved,
+            StopAnswer::Yes => Exit::Ok,
+            StopAnswer::No => Exit::Refused,
+            StopAnswer::Unknown if is_forbidden => Exit::Forbidden,
+            StopAnswer::Unknown => Exit::Unobserved,
         };
+
         Self {
-            question,
+            subject,
             answer,
             exit_code: exit.code(),
             clusters,
@@ -137,68 +146,70 @@ impl CanStop {
     }
 }
 
-const fn word(answer: Answer) -> (&'static str, Label) {
+const fn answer_word_and_label(answer: StopAnswer) -> (&'static str, TextStyle) {
     match answer {
-        Answer::Yes => ("yes", Label::Good),
-        Answer::Unknown => ("unknown", Label::Warning),
-        Answer::No => ("no", Label::Error),
+        StopAnswer::Yes => ("yes", TextStyle::Good),
+        StopAnswer::Unknown => ("unknown", TextStyle::Warning),
+        StopAnswer::No => ("no", TextStyle::Error),
     }
 }
 
-impl Screen for CanStop {
+impl CommandOutput for CanStopReport {
     const KIND: &'static str = "CanStop";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        let (text, label) = word(self.answer);
-        let pods: usize = self.clusters.iter().map(|cluster| cluster.pods.len()).sum();
-        let what = match (self.answer, pods) {
-            (_, 0) => format!(": no MariaDB server runs on {}", self.question),
-            (Answer::Yes, _) => format!(": {} can be stopped now", self.question),
-            (Answer::Unknown, _) => {
-                format!(": whether {} can be stopped is not known", self.question)
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        let (text, label) = answer_word_and_label(self.answer);
+        let pod_count: usize = self.clusters.iter().map(|cluster| cluster.pods.len()).sum();
+        let explanation = match (self.answer, pod_count) {
+            (_, 0) => format!(": no MariaDB server runs on {}", self.subject),
+            (StopAnswer::Yes, _) => format!(": {} can be stopped now", self.subject),
+            (StopAnswer::Unknown, _) => {
+                format!(": whether {} can be stopped is not known", self.subject)
             }
-            (Answer::No, _) => format!(": {} must not be stopped now", self.question),
+            (StopAnswer::No, _) => format!(": {} must not be stopped now", self.subject),
         };
-        out.hanging(vec![Span::new(label, text)], Label::Plain, &what);
-        let several = self.clusters.len() > 1;
+        out.push_wrapped(vec![Span::new(label, text)], TextStyle::Plain, &explanation);
+
+        let has_several_clusters = self.clusters.len() > 1;
         for cluster in &self.clusters {
-            reasons(
+            render_reasons(
                 &cluster.reasons,
-                several
+                has_several_clusters
                     .then(|| format!("{}/{}", cluster.namespace, cluster.name))
                     .as_deref(),
                 out,
             );
         }
-        if pods > 0 {
+
+        if pod_count > 0 {
             out.end_line();
             let columns = [
                 Column {
-                    head: "POD",
-                    yields: 0,
+                    header: "POD",
+                    drop_priority: 0,
                 },
                 Column {
-                    head: "CLUSTER",
-                    yields: 2,
+                    header: "CLUSTER",
+                    drop_priority: 2,
                 },
                 Column {
-                    head: "ROLE",
-                    yields: 0,
+                    header: "ROLE",
+                    drop_priority: 0,
                 },
                 Column {
-                    head: "STATE",
-                    yields: 0,
+                    header: "STATE",
+                    drop_priority: 0,
                 },
                 Column {
-                    head: "NODE",
-                    yields: 1,
+                    header: "NODE",
+                    drop_priority: 1,
                 },
                 Column {
-                    head: "STOP",
-                    yields: 0,
+                    header: "STOP",
+                    drop_priority: 0,
                 },
             ];
-            out.table(&columns, &self.rows());
+            out.push_table(&columns, &self.table_rows());
             if self
                 .clusters
                 .iter()
@@ -208,31 +219,36 @@ impl Screen for CanStop {
                 out.end_line();
             }
         }
+
         for pod in self.clusters.iter().flat_map(|cluster| &cluster.pods) {
-            reasons(&pod.reasons, Some(&pod.name), out);
+            render_reasons(&pod.reasons, Some(&pod.name), out);
         }
         for note in &self.notes {
-            out.hanging(vec![Span::new(Label::Faint, "note ")], Label::Faint, note);
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Faint, "note ")],
+                TextStyle::Faint,
+                note,
+            );
         }
     }
 
     /// The pods that can be stopped.
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         let pods = self.clusters.iter().flat_map(|cluster| &cluster.pods);
-        pods.filter(|_| self.answer == Answer::Yes)
+        pods.filter(|_| self.answer == StopAnswer::Yes)
             .map(|pod| format!("pod/{}", pod.name))
             .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }
 
-impl CanStop {
-    fn rows(&self) -> Vec<Vec<Span>> {
+impl CanStopReport {
+    fn table_rows(&self) -> Vec<Vec<Span>> {
         let row = |cluster: &CanStopCluster, pod: &CanStopPod| {
-            let (text, label) = word(pod.answer);
+            let (text, label) = answer_word_and_label(pod.answer);
             vec![
                 Span::plain(&pod.name),
                 Span::plain(format!("{}/{}", cluster.namespace, cluster.name)),
@@ -249,20 +265,21 @@ impl CanStop {
     }
 }
 
-/// The most severe first.
-fn reasons(reasons: &[CanStopReason], about: Option<&str>, out: &mut Styled) {
+/// Writes the reasons, the most severe first, each prefixed by `about`.
+fn render_reasons(reasons: &[CanStopReason], about: Option<&str>, out: &mut StyledText) {
     let mut sorted: Vec<&CanStopReason> = reasons.iter().collect();
     sorted.sort_by_key(|reason| std::cmp::Reverse(reason.weight));
+
     for reason in sorted {
         let (mark, label) = match reason.weight {
-            Weight::Against => ("against ", Label::Error),
-            Weight::Unknown => ("unknown ", Label::Warning),
-            Weight::Note => ("note    ", Label::Faint),
+            ReasonWeight::Against => ("against ", TextStyle::Error),
+            ReasonWeight::Unknown => ("unknown ", TextStyle::Warning),
+            ReasonWeight::Note => ("note    ", TextStyle::Faint),
         };
         let about = about.map(|about| format!("{about}: ")).unwrap_or_default();
-        out.hanging(
+        out.push_wrapped(
             vec![Span::new(label, mark)],
-            Label::Plain,
+            TextStyle::Plain,
             &format!("{about}{}", reason.text),
         );
     }

@@ -1,4 +1,4 @@
-//! Commands to type, as a shell takes them.
+//! Formats suggested commands for the user's shell, with connection flags and quoting.
 
 mod grammar;
 
@@ -6,31 +6,30 @@ use crate::cli::global::ConnectionArgs;
 use crate::decide::finding::NextCommand;
 use crate::model::secret_key::SecretKey;
 
-const PLUGIN: &str = "kubectl mariadb";
+const PLUGIN_COMMAND: &str = "kubectl mariadb";
 
-/// Quoted in messages as names, not as commands to run.
-const MENTIONED_BY_NAME: &[&str] = &[PLUGIN, "kubectl mariadb stop"];
+/// Commands that messages quote as names, not to be run. They get no flags.
+const MENTIONED_BY_NAME: &[&str] = &[PLUGIN_COMMAND, "kubectl mariadb stop"];
 
-/// The connection flags the user gave, to be given again in every command we print. Never the token.
+/// The user's connection flags, which every printed command repeats. The token is never included.
 #[derive(Clone, Debug, Default)]
-pub struct OwnFlags {
+pub struct InheritedFlags {
     flags: Vec<String>,
     /// The value of `-n`.
     namespace: Option<String>,
-    /// The command reads all namespaces.
-    everywhere: bool,
-    /// Only our own commands know this one.
+    is_all_namespaces: bool,
+    /// The value of `--password-from`, which only commands of the plugin accept.
     password_from: Option<String>,
 }
 
-impl OwnFlags {
-    /// `password_from` is the name of a Secret, no secret. `everywhere`: the command reads all namespaces, so each printed command must
-    /// name one.
+impl InheritedFlags {
+    /// Collects the flags to repeat. `password_from` names a Secret, and is not itself secret. With
+    /// `is_all_namespaces`, each printed command must name a namespace.
     #[must_use]
     pub fn new(
         connection: &ConnectionArgs,
         password_from: Option<&SecretKey>,
-        everywhere: bool,
+        is_all_namespaces: bool,
     ) -> Self {
         let ConnectionArgs {
             kubeconfig,
@@ -52,65 +51,70 @@ impl OwnFlags {
             verbosity: _,
             log: _,
         } = connection;
+
         let path = |path: &Option<std::path::PathBuf>| {
             path.as_ref().map(|path| path.display().to_string())
         };
         let mut flags = Vec::new();
-        let mut give = |flag: &str, value: Option<String>| {
+        let mut add_flag = |flag: &str, value: Option<String>| {
             flags.extend(value.map(|value| [flag.to_owned(), value]));
         };
-        give("--kubeconfig", path(kubeconfig));
-        give("--context", context.clone());
-        give("--cluster", cluster.clone());
-        give("--user", user.clone());
-        give("--as", impersonate.clone());
-        impersonate_groups
-            .iter()
-            .for_each(|group| give("--as-group", Some(group.clone())));
-        give("--as-uid", impersonate_uid.clone());
-        give("--server", server.clone());
-        give("--tls-server-name", tls_server_name.clone());
-        give("--certificate-authority", path(certificate_authority));
-        give("--client-certificate", path(client_certificate));
-        give("--client-key", path(client_key));
+
+        add_flag("--kubeconfig", path(kubeconfig));
+        add_flag("--context", context.clone());
+        add_flag("--cluster", cluster.clone());
+        add_flag("--user", user.clone());
+        add_flag("--as", impersonate.clone());
+        for group in impersonate_groups {
+            add_flag("--as-group", Some(group.clone()));
+        }
+        add_flag("--as-uid", impersonate_uid.clone());
+        add_flag("--server", server.clone());
+        add_flag("--tls-server-name", tls_server_name.clone());
+        add_flag("--certificate-authority", path(certificate_authority));
+        add_flag("--client-certificate", path(client_certificate));
+        add_flag("--client-key", path(client_key));
+
         let insecure =
             insecure_skip_tls_verify.map(|skip| format!("--insecure-skip-tls-verify={skip}"));
         let flags = flags.into_iter().flatten().chain(insecure).collect();
         let password_from = password_from.map(ToString::to_string);
+
         Self {
             flags,
             namespace: namespace.clone(),
-            everywhere,
+            is_all_namespaces,
             password_from,
         }
     }
 
-    /// A line for the user's shell about a cluster of `namespace`.
+    /// Formats a suggested command about a cluster in `namespace` as a line for the user's shell.
     #[must_use]
-    pub fn line(&self, command: &NextCommand, namespace: &str) -> String {
+    pub fn format_command(&self, command: &NextCommand, namespace: &str) -> String {
         debug_assert!(
-            grammar::is_understood(command),
+            grammar::is_valid_command(command),
             "this command cannot be run: {command:?}"
         );
 
         let (program, args) = match command {
-            NextCommand::Plugin(args) => (PLUGIN, args),
+            NextCommand::Plugin(args) => (PLUGIN_COMMAND, args),
             NextCommand::Kubectl(args) | NextCommand::KubectlToFile { args, .. } => {
                 ("kubectl", args)
             }
         };
+
         // What follows `--` belongs to another program.
         let end = args.iter().position(|arg| arg == "--");
-        let (own, foreign) = args.split_at(end.unwrap_or(args.len()));
-        let namespace = (self.everywhere || self.namespace.is_some()).then_some(namespace);
-        let flags = self.flags_for(program == PLUGIN, own, namespace);
+        let (own_args, foreign_args) = args.split_at(end.unwrap_or(args.len()));
+        let namespace = (self.is_all_namespaces || self.namespace.is_some()).then_some(namespace);
+        let flags = self.flags_for(program == PLUGIN_COMMAND, own_args, namespace);
         let line = format!(
             "{program} {}",
-            quoted_line(&[own, &flags, foreign].concat())
+            shell_join(&[own_args, &flags, foreign_args].concat())
         );
 
         match command {
-            NextCommand::KubectlToFile { file, .. } => format!("{line} > {}", quoted(file)),
+            NextCommand::KubectlToFile { file, .. } => format!("{line} > {}", shell_quote(file)),
             NextCommand::Plugin(_) | NextCommand::Kubectl(_) => line,
         }
     }
@@ -133,10 +137,11 @@ impl OwnFlags {
             return command.to_owned();
         }
 
-        let (own, foreign) = command.split_at(command.find(" -- ").unwrap_or(command.len()));
-        let plugin_args = own.strip_prefix(PLUGIN);
+        let (own_args, foreign_args) =
+            command.split_at(command.find(" -- ").unwrap_or(command.len()));
+        let plugin_args = own_args.strip_prefix(PLUGIN_COMMAND);
         let args: Vec<String> = plugin_args
-            .unwrap_or(own)
+            .unwrap_or(own_args)
             .split_whitespace()
             .map(str::to_owned)
             .collect();
@@ -145,7 +150,7 @@ impl OwnFlags {
         if flags.is_empty() {
             command.to_owned()
         } else {
-            format!("{own} {}{foreign}", quoted_line(&flags))
+            format!("{own_args} {}{foreign_args}", shell_join(&flags))
         }
     }
 
@@ -170,7 +175,7 @@ impl OwnFlags {
     }
 }
 
-/// A piece of a message.
+/// A part of a message: prose, or a quoted command.
 pub(super) enum TextPart<'a> {
     Prose(&'a str),
     /// A `kubectl` command, without the backquotes around it.
@@ -190,18 +195,18 @@ pub(super) fn split_at_commands(mut text: &str) -> impl Iterator<Item = TextPart
     parts.into_iter()
 }
 
-fn quoted_line(words: &[String]) -> String {
+fn shell_join(words: &[String]) -> String {
     words
         .iter()
-        .map(|word| quoted(word))
+        .map(|word| shell_quote(word))
         .collect::<Vec<_>>()
         .join(" ")
 }
 
-/// A word as a POSIX shell reads it back.
-fn quoted(word: &str) -> String {
-    let safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@,+%".contains(&byte);
-    if !word.is_empty() && word.bytes().all(safe) {
+/// Quotes a word for a POSIX shell, if necessary.
+fn shell_quote(word: &str) -> String {
+    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@,+%".contains(&byte);
+    if !word.is_empty() && word.bytes().all(is_safe) {
         word.to_owned()
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))
@@ -209,115 +214,4 @@ fn quoted(word: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn plugin(args: &[&str]) -> NextCommand {
-        NextCommand::Plugin(args.iter().map(|arg| (*arg).to_owned()).collect())
-    }
-
-    #[test]
-    fn the_users_flags_are_given_again_and_the_token_is_not() {
-        let connection = ConnectionArgs {
-            namespace: Some("shop".to_owned()),
-            context: Some("prod eu".to_owned()),
-            kubeconfig: Some("/etc/it's".into()),
-            token: Some("secret".to_owned()),
-            ..ConnectionArgs::default()
-        };
-        let secret = "secret/db-root:password".parse().unwrap();
-        let flags = OwnFlags::new(&connection, Some(&secret), false);
-        assert_eq!(
-            flags.line(&plugin(&["explain", "MDB201"]), "shop"),
-            "kubectl mariadb explain MDB201"
-        );
-        assert_eq!(
-            flags.line(&plugin(&["status", "db"]), "shop"),
-            r"kubectl mariadb status db -n shop --kubeconfig '/etc/it'\''s' --context 'prod eu' --password-from secret/db-root:password"
-        );
-        let logs = ["logs", "db-0"].map(str::to_owned).to_vec();
-        assert_eq!(
-            flags.line(&NextCommand::Kubectl(logs), "shop"),
-            r"kubectl logs db-0 -n shop --kubeconfig '/etc/it'\''s' --context 'prod eu'"
-        );
-    }
-
-    #[test]
-    fn flags_go_before_the_words_of_another_program() {
-        let flags = OwnFlags::new(
-            &ConnectionArgs {
-                context: Some("c".to_owned()),
-                ..ConnectionArgs::default()
-            },
-            None,
-            true,
-        );
-        let exec = ["exec", "db-0", "--", "df", "-h"]
-            .map(str::to_owned)
-            .to_vec();
-        assert_eq!(
-            flags.line(&NextCommand::Kubectl(exec), "shop"),
-            "kubectl exec db-0 -n shop --context c -- df -h"
-        );
-    }
-
-    fn flags_of_shop() -> OwnFlags {
-        let connection = ConnectionArgs {
-            namespace: Some("shop".to_owned()),
-            context: Some("prod eu".to_owned()),
-            ..ConnectionArgs::default()
-        };
-        OwnFlags::new(&connection, None, false)
-    }
-
-    #[test]
-    fn a_redirection_follows_the_flags_and_is_not_quoted() {
-        let save = NextCommand::kubectl_to_file("get statefulset db -o yaml", "my db.yaml");
-        assert_eq!(
-            flags_of_shop().line(&save, "shop"),
-            "kubectl get statefulset db -o yaml -n shop --context 'prod eu' > 'my db.yaml'"
-        );
-    }
-
-    #[test]
-    fn commands_within_a_message_get_the_flags_too() {
-        for (text, expected) in [
-            (
-                "Run `kubectl mariadb rebuild db-1`, not `rm`.",
-                "Run `kubectl mariadb rebuild db-1 -n shop --context 'prod eu'`, not `rm`.",
-            ),
-            (
-                "`kubectl exec db-0 -- df` or `kubectl get pvc -n other`",
-                "`kubectl exec db-0 -n shop --context 'prod eu' -- df` or \
-                 `kubectl get pvc -n other --context 'prod eu'`",
-            ),
-            (
-                "`kubectl mariadb status -A`",
-                "`kubectl mariadb status -A --context 'prod eu'`",
-            ),
-        ] {
-            assert_eq!(flags_of_shop().add_to_text(text), expected);
-        }
-
-        for unchanged in [
-            "db was stopped with `kubectl mariadb stop`",
-            "`kubectl mariadb explain MDB201`",
-            "a log line with `kubectl and no end",
-        ] {
-            assert_eq!(flags_of_shop().add_to_text(unchanged), unchanged);
-        }
-    }
-
-    #[test]
-    fn without_flags_nothing_is_added() {
-        let flags = OwnFlags::new(&ConnectionArgs::default(), None, false);
-        assert_eq!(
-            flags.line(&plugin(&["status", "db"]), "shop"),
-            "kubectl mariadb status db"
-        );
-        assert_eq!(
-            flags.line(&plugin(&["sql", "-e", ""]), "shop"),
-            "kubectl mariadb sql -e ''"
-        );
-    }
-}
+mod tests;

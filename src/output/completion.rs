@@ -1,11 +1,12 @@
-//! Scripts for shells. They hold no words themselves: they ask this program, which also knows the clusters.
+//! Completion scripts for shells. They contain no words themselves, but call this program, which
+//! also knows the clusters.
 
 use std::path::Path;
 
 use crate::cli::Shell;
 
 #[must_use]
-pub const fn script(shell: Shell) -> &'static str {
+pub const fn completion_script(shell: Shell) -> &'static str {
     match shell {
         Shell::Bash => include_str!("completion/kubectl-mariadb.bash"),
         Shell::Zsh => include_str!("completion/kubectl-mariadb.zsh"),
@@ -15,7 +16,7 @@ pub const fn script(shell: Shell) -> &'static str {
 }
 
 #[must_use]
-pub fn installed(link: &Path) -> String {
+pub fn installed_message(link: &Path) -> String {
     format!(
         "Created {}.\nShells that have loaded kubectl's completion now complete `kubectl mariadb`.\nIf yours has not: kubectl \
          completion --help\n",

@@ -5,15 +5,16 @@ use std::path::Path;
 use serde::Serialize;
 
 use crate::failure::Exit;
-use crate::model::changes::Extracted;
+use crate::model::changes::ExtractedTransactions;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
 
-use super::Screen;
-use super::style::Label;
-use super::styled::Styled;
+use super::CommandOutput;
+use super::style::TextStyle;
+use super::styled::StyledText;
 
-/// The transactions that a server has and its primary lacks, as far as its binary log contains them.
+/// The transactions that a server has and its primary lacks, as far as its binary log contains
+/// them.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -22,36 +23,38 @@ pub struct SavedTransactions {
     pub name: String,
     pub pod: String,
     pub primary: String,
-    /// The local file. `null`: there are no such transactions.
+    /// The local file with the transactions. `null` if there are no such transactions.
     pub file: Option<String>,
     /// The number of transactions in the file.
-    pub transactions: u64,
-    /// The first and the last of them for each domain and server: `0-100-58..61`.
+    #[serde(rename = "transactions")]
+    pub transaction_count: u64,
+    /// The range of saved GTIDs for each domain and server, such as `0-100-58..61`.
     pub gtids: Vec<String>,
 }
 
 impl SavedTransactions {
     #[must_use]
-    pub fn none(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Self {
-        let Target { namespace, name } = seen.target.clone();
-        let (pod, primary) = (seen.pod_name(ordinal), seen.pod_name(primary));
+    pub fn empty(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Self {
+        let Target { namespace, name } = snapshot.target.clone();
+        let pod = snapshot.pod_name(ordinal);
+        let primary = snapshot.pod_name(primary);
         Self {
             namespace,
             name,
             pod,
             primary,
             file: None,
-            transactions: 0,
+            transaction_count: 0,
             gtids: Vec::new(),
         }
     }
 
     #[must_use]
-    pub fn with(self, file: &Path, extracted: &Extracted) -> Self {
+    pub fn with_saved_file(self, file: &Path, extracted: &ExtractedTransactions) -> Self {
         let gtids = extracted.ranges.iter().map(ToString::to_string).collect();
         Self {
             file: Some(file.display().to_string()),
-            transactions: extracted.count,
+            transaction_count: extracted.count,
             gtids,
             ..self
         }
@@ -62,7 +65,7 @@ impl SavedTransactions {
         let Self {
             pod,
             primary,
-            transactions,
+            transaction_count,
             ..
         } = self;
         let Some(file) = &self.file else {
@@ -70,26 +73,27 @@ impl SavedTransactions {
                 "The binary log of {pod} has no transaction that {primary} lacks; no file was created."
             );
         };
-        let plural = if *transactions == 1 { "" } else { "s" };
+
+        let plural = if *transaction_count == 1 { "" } else { "s" };
         format!(
-            "Saved {transactions} transaction{plural} of {pod} ({}) to {file}",
+            "Saved {transaction_count} transaction{plural} of {pod} ({}) to {file}",
             self.gtids.join(", ")
         )
     }
 }
 
-impl Screen for SavedTransactions {
+impl CommandOutput for SavedTransactions {
     const KIND: &'static str = "SavedTransactions";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        out.hanging(Vec::new(), Label::Good, &self.summary());
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        out.push_wrapped(Vec::new(), TextStyle::Good, &self.summary());
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         self.file.iter().cloned().collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

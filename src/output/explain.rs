@@ -1,23 +1,23 @@
-//! Screens of `explain`.
+//! The output of `explain`.
 
 use serde::Serialize;
 
-use super::Screen;
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
+use super::CommandOutput;
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
 use crate::decide::finding::{Rule, Severity};
 use crate::failure::Exit;
 
-/// The explanation of a code.
+/// The explanation of a finding or an exit code.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Explanation {
     pub code: String,
-    /// The severity of a finding. `null`: an exit code.
+    /// The severity of a finding. `null` for an exit code.
     pub severity: Option<Severity>,
     pub title: String,
-    /// Paragraphs, one per line.
+    /// The text of the explanation, one paragraph per line.
     pub explanation: String,
 }
 
@@ -43,38 +43,39 @@ impl From<Exit> for Explanation {
     }
 }
 
-impl Screen for Explanation {
+impl CommandOutput for Explanation {
     const KIND: &'static str = "Explanation";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         match self.severity {
-            Some(level) => {
-                out.add(Label::Heading, self.code.as_str())
-                    .plain(" ")
-                    .add(level.into(), level.name());
-                out.plain(format!(": {}", self.title));
+            Some(severity) => {
+                out.push(TextStyle::Heading, self.code.as_str())
+                    .push_plain(" ")
+                    .push(severity.into(), severity.name());
+                out.push_plain(format!(": {}", self.title));
             }
             None => {
-                out.add(Label::Heading, self.title.as_str());
+                out.push(TextStyle::Heading, self.title.as_str());
             }
         }
         out.end_line();
+
         for paragraph in self.explanation.lines().filter(|line| !line.is_empty()) {
             out.end_line();
-            out.hanging(Vec::new(), Label::Plain, paragraph);
+            out.push_wrapped(Vec::new(), TextStyle::Plain, paragraph);
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![self.code.clone()]
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }
 
-/// All codes.
+/// The explanations of all findings and exit codes.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -82,46 +83,47 @@ pub struct ExplanationList {
     pub items: Vec<Explanation>,
 }
 
-impl Screen for ExplanationList {
+impl CommandOutput for ExplanationList {
     const KIND: &'static str = "ExplanationList";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         let columns = [
             Column {
-                head: "CODE",
-                yields: 0,
+                header: "CODE",
+                drop_priority: 0,
             },
             Column {
-                head: "SEVERITY",
-                yields: 0,
+                header: "SEVERITY",
+                drop_priority: 0,
             },
             Column {
-                head: "TITLE",
-                yields: 0,
+                header: "TITLE",
+                drop_priority: 0,
             },
         ];
         let findings = self.items.iter().filter_map(|item| {
-            let level = item.severity?;
+            let severity = item.severity?;
             Some(vec![
                 Span::plain(&item.code),
-                Span::new(level.into(), level.name()),
+                Span::new(severity.into(), severity.name()),
                 Span::plain(&item.title),
             ])
         });
-        out.table(&columns, &findings.collect::<Vec<_>>());
+        out.push_table(&columns, &findings.collect::<Vec<_>>());
         out.end_line();
+
         let exits = self.items.iter().filter(|item| item.severity.is_none());
         let columns = [
             Column {
-                head: "EXIT",
-                yields: 0,
+                header: "EXIT",
+                drop_priority: 0,
             },
             Column {
-                head: "MEANING",
-                yields: 0,
+                header: "MEANING",
+                drop_priority: 0,
             },
         ];
-        out.table(
+        out.push_table(
             &columns,
             &exits
                 .map(|item| vec![Span::plain(&item.code), Span::plain(&item.explanation)])
@@ -129,11 +131,11 @@ impl Screen for ExplanationList {
         );
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         self.items.iter().map(|item| item.code.clone()).collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

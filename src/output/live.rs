@@ -1,90 +1,100 @@
-//! A live screen, updated in place: only lines that differ are written, in one piece, so that nothing flickers.
+//! A live screen, updated in place: only lines that differ are written, in one piece, so that
+//! nothing flickers.
 //!
-//! It is drawn beside the normal screen of the terminal (the alternate one); the last state is printed on the normal one
-//! when it ends, so that it stays to be read and copied.
+//! It is drawn on the terminal's alternate screen. When it ends, the last state is printed on the
+//! normal screen, where it can be read and copied.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// To the alternate screen; no cursor, and long lines are cut instead of wrapped.
-const BEGIN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
-const END: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
-/// Terminals that know it show what is between at one moment.
-const TOGETHER: [&str; 2] = ["\x1b[?2026h", "\x1b[?2026l"];
+/// Escape codes that switch to the alternate screen, hide the cursor, and cut long lines instead of
+/// wrapping them.
+const ENTER_LIVE_SCREEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const LEAVE_LIVE_SCREEN: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+/// Escape codes that begin and end a synchronized update. Terminals that support it show everything
+/// in between at once.
+const SYNCHRONIZED_UPDATE: [&str; 2] = ["\x1b[?2026h", "\x1b[?2026l"];
 
-/// Where a terminal has no size, the usual one.
-const LINES: u16 = 24;
+/// The number of lines to assume if the terminal reports no size.
+const DEFAULT_HEIGHT: u16 = 24;
 
-/// Whether this process shows a live screen: a panic hook cannot reach the [`Live`].
-static IS_SHOWN: AtomicBool = AtomicBool::new(false);
+/// Whether this process shows a live screen. It is global because the panic hook cannot reach the
+/// [`LiveScreen`].
+static IS_LIVE_SCREEN_SHOWN: AtomicBool = AtomicBool::new(false);
 
-/// As [`Live::end`], for a process that is about to exit.
-pub(super) fn end_any() -> &'static str {
-    if IS_SHOWN.load(Ordering::Relaxed) {
-        END
+/// The escape codes that leave the live screen, if one is shown. Like [`LiveScreen::leave`], for a
+/// process that is about to exit.
+pub(super) fn leave_sequence_on_exit() -> &'static str {
+    if IS_LIVE_SCREEN_SHOWN.load(Ordering::Relaxed) {
+        LEAVE_LIVE_SCREEN
     } else {
         ""
     }
 }
 
-/// What is on the screen now.
+/// The lines that the live screen currently shows.
 #[derive(Debug, Default)]
-pub struct Live {
+pub struct LiveScreen {
     lines: Vec<String>,
-    begun: bool,
+    is_active: bool,
 }
 
-impl Live {
-    /// What to write so that the screen shows `text`, of which the last line stays when there is no room for all.
-    pub fn show(&mut self, text: &str, height: Option<u16>) -> String {
-        let lines = fit(text, height);
-        let mut out = String::from(TOGETHER[0]);
-        if !self.begun {
-            IS_SHOWN.store(true, Ordering::Relaxed);
-            out.push_str(BEGIN);
+impl LiveScreen {
+    /// Returns the output that makes the screen show `text`. If not all lines fit, the last one
+    /// still stays in view.
+    pub fn update(&mut self, text: &str, height: Option<u16>) -> String {
+        let lines = fit_to_height(text, height);
+        let mut out = String::from(SYNCHRONIZED_UPDATE[0]);
+        if !self.is_active {
+            IS_LIVE_SCREEN_SHOWN.store(true, Ordering::Relaxed);
+            out.push_str(ENTER_LIVE_SCREEN);
         }
         if self.lines.is_empty() {
             out.push_str("\x1b[2J");
         }
+
         for (row, line) in lines
             .iter()
             .enumerate()
             .filter(|(row, line)| self.lines.get(*row) != Some(*line))
         {
-            // Erased first: behind a line as long as the screen, its last character would be erased, too.
+            // Erase before writing: erasing after a line as wide as the screen would remove its
+            // last character.
             out.push_str(&format!("\x1b[{};1H\x1b[2K{line}", row + 1));
         }
         if self.lines.len() > lines.len() {
             out.push_str(&format!("\x1b[{};1H\x1b[J", lines.len() + 1));
         }
-        out.push_str(TOGETHER[1]);
-        let changed = !self.begun || self.lines != lines;
-        self.begun = true;
+        out.push_str(SYNCHRONIZED_UPDATE[1]);
+
+        let has_changed = !self.is_active || self.lines != lines;
+        self.is_active = true;
         self.lines = lines;
-        if changed { out } else { String::new() }
+        if has_changed { out } else { String::new() }
     }
 
-    /// Nothing on the screen is as it was left.
-    pub fn forget(&mut self) {
+    /// Forgets what is on the screen, so that the next update redraws everything.
+    pub fn invalidate(&mut self) {
         self.lines.clear();
         // The program that was in the foreground meanwhile has used the normal screen.
-        self.begun = false;
+        self.is_active = false;
     }
 
-    /// What to write to get the normal screen back.
-    pub fn end(&mut self) -> &'static str {
-        IS_SHOWN.store(false, Ordering::Relaxed);
-        if std::mem::take(&mut self.begun) {
-            END
+    /// Returns the escape codes that restore the normal screen.
+    pub fn leave(&mut self) -> &'static str {
+        IS_LIVE_SCREEN_SHOWN.store(false, Ordering::Relaxed);
+        if std::mem::take(&mut self.is_active) {
+            LEAVE_LIVE_SCREEN
         } else {
             ""
         }
     }
 }
 
-/// As many lines as there is room for; the last line of the text is its own.
-fn fit(text: &str, height: Option<u16>) -> Vec<String> {
-    let room = usize::from(height.unwrap_or(LINES)).max(3);
+/// The lines of `text` that fit in `height`. The last line is always kept.
+fn fit_to_height(text: &str, height: Option<u16>) -> Vec<String> {
+    let room = usize::from(height.unwrap_or(DEFAULT_HEIGHT)).max(3);
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+
     if lines.len() > room {
         let last = lines.pop().unwrap_or_default();
         let hidden = lines.len() - (room - 2);
@@ -94,58 +104,9 @@ fn fit(text: &str, height: Option<u16>) -> Vec<String> {
         ));
         lines.push(last);
     }
+
     lines
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_differs_is_written_and_nothing_when_nothing_does() {
-        let mut live = Live::default();
-        let first = live.show("one\ntwo\nthree\n", Some(10));
-        assert!(
-            first.contains(BEGIN)
-                && first.contains("\x1b[2J")
-                && first.contains("\x1b[3;1H\x1b[2Kthree"),
-            "{first:?}"
-        );
-        assert_eq!(live.show("one\ntwo\nthree\n", Some(10)), "");
-        assert_eq!(
-            live.show("one\n2\nthree\n", Some(10)),
-            "\x1b[?2026h\x1b[2;1H\x1b[2K2\x1b[?2026l"
-        );
-        assert_eq!(
-            live.show("one\n", Some(10)),
-            "\x1b[?2026h\x1b[2;1H\x1b[J\x1b[?2026l"
-        );
-        assert_eq!(live.end(), END);
-        assert_eq!(live.end(), "");
-    }
-
-    #[test]
-    fn after_a_change_of_size_all_is_written_again() {
-        let mut live = Live::default();
-        live.show("one\ntwo\n", Some(10));
-        live.forget();
-        assert!(
-            live.show("one\ntwo\n", Some(10))
-                .contains("\x1b[2J\x1b[1;1H\x1b[2Kone")
-        );
-    }
-
-    #[test]
-    fn a_low_window_shows_the_beginning_and_the_last_line() {
-        assert_eq!(
-            fit("1\n2\n3\n4\n5\nkeys", Some(4)),
-            [
-                "1",
-                "2",
-                "… 3 more lines: enlarge the window, or select fewer clusters",
-                "keys"
-            ]
-        );
-        assert_eq!(fit("1\n2\nkeys", Some(3)).len(), 3);
-    }
-}
+mod tests;

@@ -3,28 +3,28 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::api::log::Log;
+use crate::api::log::RequestLog;
 
 /// A stream that several parts of the program write whole lines to.
 #[derive(Clone)]
-pub(super) struct Shared(Arc<Mutex<Box<dyn Write + Send>>>);
+pub(super) struct SharedStream(Arc<Mutex<Box<dyn Write + Send>>>);
 
-impl Shared {
+impl SharedStream {
     pub(super) fn new(stream: Box<dyn Write + Send>) -> Self {
         Self(Arc::new(Mutex::new(stream)))
     }
 
-    /// Lines of requests go here.
-    pub(super) fn log(&self, level: u8) -> Log {
+    /// A logger that writes the lines of `-v` to this stream.
+    pub(super) fn request_log(&self, level: u8) -> RequestLog {
         let stream = self.clone();
-        Log::new(level, move |line| {
+        RequestLog::new(level, move |line| {
             // If stderr is closed, the failure cannot be reported.
             let _ = stream.clone().write_all(format!("{line}\n").as_bytes());
         })
     }
 }
 
-impl Write for Shared {
+impl Write for SharedStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0
             .lock()

@@ -37,167 +37,179 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use crate::api::log::Log;
+use crate::api::log::RequestLog;
 use crate::cli::EarlyExit;
-use crate::cli::global::{Colour, Format, Output};
-use crate::failure::{Exit, Failure, Kind};
+use crate::cli::global::{ColourMode, OutputArgs, OutputFormat};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::process::{Clock, Process, Terminal};
 
-use self::command_line::OwnFlags;
-use self::live::Live;
-use self::log::Shared;
-use self::structured::Failed;
-use self::style::Label;
-use self::styled::Styled;
+use self::command_line::InheritedFlags;
+use self::live::LiveScreen;
+use self::log::SharedStream;
+use self::structured::FailureReport;
+use self::style::TextStyle;
+use self::styled::StyledText;
 
-/// The output of a command: one value, printed as text for users or as a document for programs.
-pub trait Screen: Serialize {
-    /// `kind` of the document.
+/// The result of a command: one value that is printed as text for users, or as a document for
+/// programs.
+pub trait CommandOutput: Serialize {
+    /// The `kind` field of the JSON or YAML document.
     const KIND: &'static str;
 
-    /// Writes it for users; `wide`: all columns.
-    fn screen(&self, wide: bool, out: &mut Styled);
+    /// Writes the result as text for users. With `wide`, all columns are shown.
+    fn render(&self, wide: bool, out: &mut StyledText);
 
-    /// Lines of `-o name`.
-    fn names(&self) -> Vec<String>;
+    /// The lines that `-o name` prints.
+    fn name_lines(&self) -> Vec<String>;
 
-    fn exit(&self) -> Exit;
+    fn exit_status(&self) -> Exit;
 }
 
-/// Ends a run whose command line asks for help or is wrong.
-pub fn stop(process: &mut Process, stop: &EarlyExit) -> Exit {
-    let (stream, terminal, exit) = if stop.is_mistake() {
+/// Prints the help, the version or the usage error of a command line that runs no command.
+pub fn print_early_exit(process: &mut Process, early_exit: &EarlyExit) -> Exit {
+    let (stream, is_terminal, exit) = if early_exit.is_usage_error() {
         (&mut process.stderr, process.terminal.stderr_is, Exit::Usage)
     } else {
         (&mut process.stdout, process.terminal.stdout_is, Exit::Ok)
     };
-    let colour = style::colour(Colour::Auto, &process.env, terminal);
+    let use_colour = style::should_use_colour(ColourMode::Auto, &process.env, is_terminal);
+
     // A closed pipe is no error.
     let _ = stream
-        .write_all(stop.text(colour).as_bytes())
+        .write_all(early_exit.render(use_colour).as_bytes())
         .and_then(|()| stream.flush());
     exit
 }
 
-/// Writes output and failures in the requested format. It owns the streams, so that no other code can write to them.
+/// Writes output and failures in the requested format. It owns the streams, so that no other code
+/// can write to them.
 pub struct Printer {
     stdout: Box<dyn Write + Send>,
-    stderr: Shared,
-    output: Output,
+    stderr: SharedStream,
+    options: OutputArgs,
     terminal: Terminal,
-    /// The terminal can move the cursor.
-    moves: bool,
-    colour_stdout: bool,
-    colour_stderr: bool,
-    live: Live,
+    can_move_cursor: bool,
+    has_stdout_colour: bool,
+    has_stderr_colour: bool,
+    live_screen: LiveScreen,
     clock: Clock,
-    flags: OwnFlags,
+    connection_flags: InheritedFlags,
 }
 
 impl Drop for Printer {
-    /// In any case, the terminal is left as it was.
+    /// Restores the terminal, however the command ends.
     fn drop(&mut self) {
-        self.give_back();
+        self.end_live_screen();
     }
 }
 
 impl Printer {
     /// Takes the output streams out of the process.
     #[must_use]
-    pub fn new(process: &mut Process, output: Output) -> Self {
-        let colour = |terminal| style::colour(output.color, &process.env, terminal);
+    pub fn new(process: &mut Process, options: OutputArgs) -> Self {
+        let uses_colour =
+            |is_terminal| style::should_use_colour(options.color, &process.env, is_terminal);
         Self {
-            output,
+            options,
             terminal: process.terminal,
-            moves: process.env.get("TERM").is_none_or(|term| term != "dumb"),
-            live: Live::default(),
+            can_move_cursor: process.env.get("TERM").is_none_or(|term| term != "dumb"),
+            live_screen: LiveScreen::default(),
             clock: process.clock,
-            flags: OwnFlags::default(),
-            colour_stdout: colour(process.terminal.stdout_is),
-            colour_stderr: colour(process.terminal.stderr_is),
+            connection_flags: InheritedFlags::default(),
+            has_stdout_colour: uses_colour(process.terminal.stdout_is),
+            has_stderr_colour: uses_colour(process.terminal.stderr_is),
             stdout: std::mem::replace(&mut process.stdout, Box::new(io::sink())),
-            stderr: Shared::new(std::mem::replace(&mut process.stderr, Box::new(io::sink()))),
+            stderr: SharedStream::new(std::mem::replace(&mut process.stderr, Box::new(io::sink()))),
         }
     }
 
     /// Sets the flags that are added to the commands that messages quote.
-    pub fn set_flags(&mut self, flags: OwnFlags) {
-        self.flags = flags;
+    pub fn set_connection_flags(&mut self, flags: InheritedFlags) {
+        self.connection_flags = flags;
     }
 
-    /// Hands stdout over for the bytes of a backup. Later output for stdout is discarded.
+    /// Takes stdout for the bytes of a backup. Later output for stdout is discarded.
     pub fn take_stdout(&mut self) -> Box<dyn Write + Send> {
         std::mem::replace(&mut self.stdout, Box::new(io::sink()))
     }
 
-    /// Where the lines of `-v` go.
+    /// The logger that writes the lines of `-v` to stderr.
     #[must_use]
-    pub fn log(&self, level: u8) -> Log {
-        self.stderr.log(level)
+    pub fn request_log(&self, level: u8) -> RequestLog {
+        self.stderr.request_log(level)
     }
 
-    /// Shows the output. A closed pipe is no failure: the exit code stays that of the output.
-    pub fn show<S: Screen>(&mut self, answer: &S) -> Exit {
-        let text = structured::text(self.output.format, S::KIND, answer)
-            .unwrap_or_else(|| self.for_people(answer));
-        self.write(&text, answer.exit())
+    /// Prints the result of a command, and returns its exit code. A closed pipe is not a failure,
+    /// and does not change that code.
+    pub fn print_result<S: CommandOutput>(&mut self, result: &S) -> Exit {
+        let text = structured::serialize_document(self.options.format, S::KIND, result)
+            .unwrap_or_else(|| self.render_for_users(result));
+        self.write_final_output(&text, result.exit_status())
     }
 
-    /// Writes a text that is for a program as it is, in every format.
-    pub fn text(&mut self, text: &str) -> Exit {
-        self.write(text, Exit::Ok)
+    /// Writes text to stdout unchanged, whatever the output format.
+    pub fn print_raw(&mut self, raw: &str) -> Exit {
+        self.write_final_output(raw, Exit::Ok)
     }
 
-    /// One value of `-o jsonl`, as it happens; nothing in the other formats.
-    pub fn value<S: Screen>(&mut self, value: &S) {
-        if self.output.format == Format::Jsonl
-            && let Some(text) = structured::text(Format::Jsonl, S::KIND, value)
+    /// With `-o jsonl`, writes one document at once. Does nothing in the other formats.
+    pub fn print_if_jsonl<S: CommandOutput>(&mut self, document: &S) {
+        if self.options.format == OutputFormat::Jsonl
+            && let Some(text) =
+                structured::serialize_document(OutputFormat::Jsonl, S::KIND, document)
         {
-            // A stream that cannot be written fails again, and is reported, at the last document.
+            // If stdout cannot be written, the last document fails too, and the error is reported
+            // then.
             let _ = self.stdout.write_all(text.as_bytes());
         }
     }
 
     #[must_use]
-    pub const fn format(&self) -> Format {
-        self.output.format
+    pub const fn format(&self) -> OutputFormat {
+        self.options.format
     }
 
     /// Whether a live screen can be shown: the output is for users, on a terminal that supports it.
     #[must_use]
-    pub const fn is_live(&self) -> bool {
+    pub const fn can_show_live(&self) -> bool {
         self.terminal.stdout_is
-            && self.moves
-            && matches!(self.output.format, Format::Table | Format::Wide)
+            && self.can_move_cursor
+            && matches!(
+                self.options.format,
+                OutputFormat::Table | OutputFormat::Wide
+            )
     }
 
-    /// Shows this now, in place of what was shown before; `below`: what follows under it, its last line always in view.
+    /// Replaces the live screen by `result`. `write_footer` adds text under it, whose last line
+    /// always stays in view.
     ///
     /// # Errors
-    /// The terminal is gone.
-    pub fn show_live<S: Screen>(
+    /// If the terminal is gone.
+    pub fn show_live<S: CommandOutput>(
         &mut self,
-        answer: &S,
-        below: impl FnOnce(&mut Styled),
+        result: &S,
+        write_footer: impl FnOnce(&mut StyledText),
     ) -> io::Result<()> {
         self.terminal = self.terminal.measured();
-        let mut under = Styled::new(true, self.terminal.width, false);
-        below(&mut under);
-        let text = self.for_people(answer) + &under.paint(self.colour_stdout);
-        let text = self.live.show(&text, self.terminal.height);
+        let mut footer = StyledText::new(true, self.terminal.width, false);
+        write_footer(&mut footer);
+
+        let text = self.render_for_users(result) + &footer.paint(self.has_stdout_colour);
+        let text = self.live_screen.update(&text, self.terminal.height);
         self.stdout
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
     }
 
-    /// The terminal has another size, or something else was shown on it.
-    pub fn redraw(&mut self) {
-        self.live.forget();
+    /// Makes the next live screen redraw everything, after the terminal was resized or showed
+    /// something else.
+    pub fn invalidate_live_screen(&mut self) {
+        self.live_screen.invalidate();
     }
 
     /// Restores the normal screen, until the next live screen is shown.
-    pub fn give_back(&mut self) {
-        let text = self.live.end();
+    pub fn end_live_screen(&mut self) {
+        let text = self.live_screen.leave();
         // If stdout is closed, there is no terminal to restore.
         let _ = self
             .stdout
@@ -205,60 +217,62 @@ impl Printer {
             .and_then(|()| self.stdout.flush());
     }
 
-    /// A line about what has changed, for users without a live screen.
+    /// Prints one line about a change to stdout, for users without a live screen.
     ///
     /// # Errors
-    /// The reader is gone.
-    pub fn line(&mut self, text: &str) -> io::Result<()> {
+    /// If stdout is closed.
+    pub fn print_line(&mut self, text: &str) -> io::Result<()> {
         let text = text.replace(char::is_control, " ") + "\n";
         self.stdout
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
     }
 
-    /// A value of `-o jsonl` that is written at once.
+    /// Writes one JSON Lines document to stdout, and flushes it.
     ///
     /// # Errors
-    /// The reader is gone.
-    pub fn event<S: Screen>(&mut self, value: &S) -> io::Result<()> {
-        let text = structured::text(Format::Jsonl, S::KIND, value).unwrap_or_default();
+    /// If stdout is closed.
+    pub fn print_jsonl<S: CommandOutput>(&mut self, value: &S) -> io::Result<()> {
+        let text =
+            structured::serialize_document(OutputFormat::Jsonl, S::KIND, value).unwrap_or_default();
         self.stdout
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
     }
 
-    /// What the command waits for, on stderr in every format.
-    pub fn progress(&mut self, text: &str) {
-        self.remark(&format!("{}{text}", self.stamp()));
+    /// Prints what the command waits for, on stderr in every format.
+    pub fn print_progress(&mut self, text: &str) {
+        self.print_remark(&format!("{}{text}", self.timestamp_prefix()));
     }
 
-    /// The same of an operation. In a log, each event has one line.
-    pub fn step(&mut self, event: &operation::Progress) {
-        if self.is_log() {
-            self.progress(&event.line());
+    /// Prints a progress event of an operation on stderr, as a single line if stderr is a log. With
+    /// `-o jsonl`, the event also goes to stdout.
+    pub fn print_operation_progress(&mut self, event: &operation::ProgressEvent) {
+        if self.is_stderr_log() {
+            self.print_progress(&event.log_line());
         } else {
-            self.brief(|out| event.tell(out));
+            self.print_to_stderr(|out| event.render_for_terminal(out));
         }
-        self.value(event);
+        self.print_if_jsonl(event);
     }
 
-    /// Whether stderr of this process is a file or a pipe: no spinner shows the elapsed time there.
-    const fn is_log(&self) -> bool {
+    /// Whether stderr is a file or a pipe, where no spinner shows the elapsed time.
+    const fn is_stderr_log(&self) -> bool {
         self.terminal.own && !self.terminal.stderr_is
     }
 
-    fn stamp(&self) -> String {
-        if self.is_log() {
+    fn timestamp_prefix(&self) -> String {
+        if self.is_stderr_log() {
             self.clock.now().strftime("%FT%TZ ").to_string()
         } else {
             String::new()
         }
     }
 
-    /// A line on stderr that is not about progress.
-    pub fn remark(&mut self, text: &str) {
+    /// Prints a dimmed line on stderr, without a timestamp.
+    pub fn print_remark(&mut self, text: &str) {
         let text = text.replace(char::is_control, " ");
-        let text = Label::Faint.paint(&text, self.colour_stderr) + "\n";
+        let text = TextStyle::Faint.paint(&text, self.has_stderr_colour) + "\n";
         // If stderr is closed, the failure cannot be reported.
         let _ = self
             .stderr
@@ -266,29 +280,30 @@ impl Printer {
             .and_then(|()| self.stderr.flush());
     }
 
-    /// Writes the SQL results of one pod.
+    /// Creates the writer for the SQL results of one pod.
     #[must_use]
-    pub fn sql_writer(&self, pod: &str) -> sql::Writer {
-        sql::Writer::new(
-            self.output.format,
+    pub fn sql_writer(&self, pod: &str) -> sql::SqlResultWriter {
+        sql::SqlResultWriter::new(
+            self.options.format,
             pod,
             self.terminal.width,
-            !self.output.no_headers,
-            self.colour_stdout,
+            !self.options.no_headers,
+            self.has_stdout_colour,
         )
     }
 
-    /// Writes what is ready and empties the page.
+    /// Writes the buffered SQL output to stderr and stdout, and empties the buffer.
     ///
     /// # Errors
-    /// stdout cannot be written; a reader that went away is [`io::ErrorKind::BrokenPipe`].
-    pub fn put(&mut self, page: &mut sql::Page) -> io::Result<()> {
+    /// If stdout cannot be written. A closed pipe is [`io::ErrorKind::BrokenPipe`].
+    pub fn flush_sql_output(&mut self, page: &mut sql::SqlOutputBuffer) -> io::Result<()> {
         // If stderr is closed, the results are still written.
         let _ = self
             .stderr
             .write_all(page.stderr.as_bytes())
             .and_then(|()| self.stderr.flush());
         page.stderr.clear();
+
         let written = self
             .stdout
             .write_all(page.stdout.as_bytes())
@@ -297,30 +312,39 @@ impl Printer {
         written
     }
 
-    /// Shows a failure on stderr only: the document on stdout contains it already.
-    pub fn tell(&mut self, failure: &Failure) -> Exit {
-        self.complain(failure);
-        failure.exit()
+    /// Prints a failure on stderr only, because the document on stdout already contains it.
+    pub fn fail_on_stderr(&mut self, failure: &Failure) -> Exit {
+        self.write_failure_to_stderr(failure);
+        failure.exit_code()
     }
 
-    /// Shows a failure: a sentence and a hint on stderr, and a document on stdout if one was requested.
-    pub fn fail(&mut self, failure: &Failure) -> Exit {
-        self.complain(failure);
-        let exit = failure.exit();
+    /// Prints a failure: a sentence and a hint on stderr, and a document on stdout if one was
+    /// requested.
+    pub fn print_failure(&mut self, failure: &Failure) -> Exit {
+        self.write_failure_to_stderr(failure);
+
+        let exit = failure.exit_code();
         if exit == Exit::Usage {
             return exit;
         }
-        match structured::text(self.output.format, Failed::KIND, &Failed::new(failure)) {
-            Some(text) => self.write(&text, exit),
+
+        match structured::serialize_document(
+            self.options.format,
+            FailureReport::KIND,
+            &FailureReport::new(failure),
+        ) {
+            Some(text) => self.write_final_output(&text, exit),
             None => exit,
         }
     }
 
-    /// Text to read before a change, on stderr in every format.
-    pub fn brief(&mut self, write: impl FnOnce(&mut Styled)) {
-        let mut out = Styled::new(true, self.terminal.width, false).with_flags(self.flags.clone());
+    /// Prints styled text on stderr in every format, such as the plan to read before a change.
+    pub fn print_to_stderr(&mut self, write: impl FnOnce(&mut StyledText)) {
+        let mut out = StyledText::new(true, self.terminal.width, false)
+            .with_flags(self.connection_flags.clone());
         write(&mut out);
-        let text = out.paint(self.colour_stderr);
+        let text = out.paint(self.has_stderr_colour);
+
         // If stderr is closed, the question that follows gets no answer.
         let _ = self
             .stderr
@@ -328,35 +352,41 @@ impl Printer {
             .and_then(|()| self.stderr.flush());
     }
 
-    /// A question, without a line end.
-    pub fn ask(&mut self, question: &str) {
+    /// Prints a question on stderr, without a newline.
+    pub fn print_question(&mut self, question: &str) {
         let _ = self
             .stderr
             .write_all(question.as_bytes())
             .and_then(|()| self.stderr.flush());
     }
 
-    fn for_people<S: Screen>(&self, answer: &S) -> String {
-        if self.output.format == Format::Name {
-            return answer.names().into_iter().map(|name| name + "\n").collect();
+    fn render_for_users<S: CommandOutput>(&self, result: &S) -> String {
+        if self.options.format == OutputFormat::Name {
+            return result
+                .name_lines()
+                .into_iter()
+                .map(|name| name + "\n")
+                .collect();
         }
-        let wide = self.output.format == Format::Wide;
-        let mut out = Styled::new(!self.output.no_headers, self.terminal.width, wide)
-            .with_flags(self.flags.clone());
-        answer.screen(wide, &mut out);
-        out.paint(self.colour_stdout)
+
+        let wide = self.options.format == OutputFormat::Wide;
+        let mut out = StyledText::new(!self.options.no_headers, self.terminal.width, wide)
+            .with_flags(self.connection_flags.clone());
+        result.render(wide, &mut out);
+        out.paint(self.has_stdout_colour)
     }
 
-    fn write(&mut self, text: &str, exit: Exit) -> Exit {
-        self.give_back();
+    fn write_final_output(&mut self, text: &str, exit: Exit) -> Exit {
+        self.end_live_screen();
+
         match self
             .stdout
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
         {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-                self.complain(&Failure::new(
-                    Kind::Other,
+                self.write_failure_to_stderr(&Failure::new(
+                    FailureKind::Other,
                     format!("the output cannot be written: {error}"),
                 ));
                 Exit::Failed
@@ -365,20 +395,22 @@ impl Printer {
         }
     }
 
-    fn complain(&mut self, failure: &Failure) {
-        self.give_back();
-        let word = |label: Label, word| label.paint(word, self.colour_stderr);
+    fn write_failure_to_stderr(&mut self, failure: &Failure) {
+        self.end_live_screen();
+
+        let word = |label: TextStyle, word| label.paint(word, self.has_stderr_colour);
         let hint = failure
             .hint
             .as_ref()
-            .map(|hint| self.flags.add_to_text(hint))
-            .map(|hint| format!("\n{} {hint}\n", word(Label::Command, "hint:")));
+            .map(|hint| self.connection_flags.add_to_text(hint))
+            .map(|hint| format!("\n{} {hint}\n", word(TextStyle::Command, "hint:")));
         let text = format!(
             "{} {}\n{}",
-            word(Label::Error, "error:"),
-            self.flags.add_to_text(&failure.message),
+            word(TextStyle::Error, "error:"),
+            self.connection_flags.add_to_text(&failure.message),
             hint.unwrap_or_default()
         );
+
         // If stderr is closed, the failure cannot be reported.
         let _ = self
             .stderr

@@ -1,16 +1,17 @@
-//! `Restore` objects of mariadb-operator: the plan and the result of one, and their rows in `backup show`.
+//! `Restore` objects of mariadb-operator: the plan and the result of one, and their rows in `backup
+//! show`.
 
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Screen;
-use super::age::age;
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
+use super::CommandOutput;
+use super::age::format_age;
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
 use crate::decide::backup::operator_restore::{DumpedTables, RestoreRun, RestoreState};
 use crate::failure::Exit;
-use crate::model::backup::listed;
-use crate::model::backup::place::Place;
+use crate::model::backup::join_database_names;
+use crate::model::backup::place::BackupLocation;
 use crate::model::names::Target;
 
 /// A restore by mariadb-operator.
@@ -21,41 +22,58 @@ pub struct OperatorRestoreReport {
     /// The namespace of the cluster.
     pub namespace: String,
     pub name: String,
-    /// `restore/NAME`.
+    /// The `Restore` object, as `restore/NAME`.
     pub object: String,
     pub file: String,
     pub databases: Vec<String>,
-    pub tables: usize,
-    /// Tables of the database `mysql` are replaced, too.
+    #[serde(rename = "tables")]
+    pub table_count: usize,
+    /// Whether tables of the database `mysql` are replaced, too.
     pub replaces_system_tables: bool,
-    /// Nothing was changed.
-    pub dry_run: bool,
+    /// Whether this is a dry run, in which nothing was changed.
+    #[serde(rename = "dryRun")]
+    pub is_dry_run: bool,
 }
 
 impl OperatorRestoreReport {
     #[must_use]
-    pub fn planned(target: &Target, file: &Place, object: String, dumped: &DumpedTables) -> Self {
-        let mut databases: Vec<String> = dumped.tables.iter().map(|it| it.0.clone()).collect();
+    pub fn new_plan(
+        target: &Target,
+        file: &BackupLocation,
+        object: String,
+        dumped: &DumpedTables,
+    ) -> Self {
+        let mut databases: Vec<String> =
+            dumped.tables.iter().map(|table| table.0.clone()).collect();
         databases.dedup();
+
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
             object,
             file: file.to_string(),
             databases,
-            tables: dumped.tables.len(),
+            table_count: dumped.tables.len(),
             replaces_system_tables: dumped.has_system_tables,
-            dry_run: true,
+            is_dry_run: true,
         }
     }
 
-    fn tables_in_words(&self) -> String {
+    fn describe_tables(&self) -> String {
         let names: Vec<&str> = self.databases.iter().map(String::as_str).collect();
-        let noun = if self.tables == 1 { "table" } else { "tables" };
-        format!("{} {noun} of {}", self.tables, listed(&names))
+        let noun = if self.table_count == 1 {
+            "table"
+        } else {
+            "tables"
+        };
+        format!(
+            "{} {noun} of {}",
+            self.table_count,
+            join_database_names(&names)
+        )
     }
 
-    pub fn show_plan(&self, out: &mut Styled) {
+    pub fn render_plan(&self, out: &mut StyledText) {
         let Self {
             namespace,
             name,
@@ -65,40 +83,43 @@ impl OperatorRestoreReport {
         } = self;
         let plan = format!(
             "Create {object}, with which mariadb-operator loads {file} into {namespace}/{name}. It replaces {}.",
-            self.tables_in_words()
+            self.describe_tables()
         );
-        out.hanging(Vec::new(), Label::Plain, &plan);
+        out.push_wrapped(Vec::new(), TextStyle::Plain, &plan);
+
         if self.replaces_system_tables {
             let text = "It also replaces the accounts and grants that the backup contains.";
-            out.hanging(Vec::new(), Label::Warning, text);
+            out.push_wrapped(Vec::new(), TextStyle::Warning, text);
         }
+
         let risk = "This is irreversible: the current tables are not saved, and clients see partly loaded ones. A restore \
                     without --method operator avoids both.";
-        out.hanging(Vec::new(), Label::Warning, risk);
+        out.push_wrapped(Vec::new(), TextStyle::Warning, risk);
     }
 }
 
-impl Screen for OperatorRestoreReport {
+impl CommandOutput for OperatorRestoreReport {
     const KIND: &'static str = "OperatorRestore";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        if self.dry_run {
-            self.show_plan(out);
-            return out.line(Label::Plain, "Nothing was changed (dry run).");
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        if self.is_dry_run {
+            self.render_plan(out);
+            return out.push_line(TextStyle::Plain, "Nothing was changed (dry run).");
         }
+
         let Self { object, file, .. } = self;
         let text = format!(
             "mariadb-operator has restored {} from {file} ({object}).",
-            self.tables_in_words()
+            self.describe_tables()
         );
-        out.hanging(Vec::new(), Label::Good, &text);
+        out.push_wrapped(Vec::new(), TextStyle::Good, &text);
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![self.object.clone()]
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }
@@ -108,12 +129,14 @@ impl Screen for OperatorRestoreReport {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RestoreStatus {
-    /// `restore/NAME`.
+    /// The `Restore` object, as `restore/NAME`.
     pub object: String,
-    pub created: Option<Timestamp>,
-    /// That of its Job: `waiting` without one, `running`, `succeeded` or `failed`.
+    #[serde(rename = "created")]
+    pub created_at: Option<Timestamp>,
+    /// The state of the restore's Job: `waiting` if there is none yet, `running`, `succeeded` or
+    /// `failed`.
     pub state: &'static str,
-    /// Why it waits, or has failed.
+    /// Why the restore is waiting or has failed.
     pub problem: Option<String>,
 }
 
@@ -125,30 +148,36 @@ impl From<RestoreRun> for RestoreStatus {
             RestoreState::Succeeded => ("succeeded", None),
             RestoreState::Failed(reason) => ("failed", Some(reason)),
         };
+
         Self {
             object: format!("restore/{}", run.name),
-            created: run.created,
+            created_at: run.created_at,
             state,
             problem,
         }
     }
 }
 
-pub(super) fn show_restores(restores: &[RestoreStatus], now: Timestamp, out: &mut Styled) {
+pub(super) fn render_restores(restores: &[RestoreStatus], now: Timestamp, out: &mut StyledText) {
     if restores.is_empty() {
         return;
     }
-    let columns = ["RESTORE", "AGE", "STATE"].map(|head| Column { head, yields: 0 });
+
+    let columns = ["RESTORE", "AGE", "STATE"].map(|header| Column {
+        header,
+        drop_priority: 0,
+    });
     let row = |restore: &RestoreStatus| {
         let state = match &restore.problem {
-            Some(problem) => Span::new(Label::Error, format!("{}: {problem}", restore.state)),
+            Some(problem) => Span::new(TextStyle::Error, format!("{}: {problem}", restore.state)),
             None => Span::plain(restore.state),
         };
         let age = restore
-            .created
-            .map_or_else(|| "?".to_owned(), |at| age(at, now));
+            .created_at
+            .map_or_else(|| "?".to_owned(), |at| format_age(at, now));
         vec![Span::plain(&restore.object), Span::plain(age), state]
     };
+
     out.end_line();
-    out.table(&columns, &restores.iter().map(row).collect::<Vec<_>>());
+    out.push_table(&columns, &restores.iter().map(row).collect::<Vec<_>>());
 }

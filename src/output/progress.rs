@@ -7,24 +7,27 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::process::Terminal;
 
-/// Most commands are faster; a line that appears for a moment only distracts.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// How long to wait before showing the spinner. Most commands finish sooner, and a line that
+/// appears for a moment only distracts.
+const SPINNER_DELAY: Duration = Duration::from_millis(500);
 
-/// Does the work, and shows `message` if that takes longer.
-pub async fn during<T>(
+/// Runs `work`, and shows a spinner with `message` if it takes longer than half a second.
+pub async fn with_spinner<T>(
     terminal: Terminal,
     message: &'static str,
     work: impl Future<Output = T>,
 ) -> T {
-    WaitIndicator::new(terminal, message).during(work).await
+    WaitIndicator::new(terminal, message)
+        .show_during(work)
+        .await
 }
 
 /// A line that shows what the command waits for; hidden while a question is on the screen.
 pub struct WaitIndicator {
     terminal: Terminal,
     message: &'static str,
-    aside: Cell<bool>,
-    line: RefCell<Option<SpinnerLine>>,
+    is_hidden: Cell<bool>,
+    spinner: RefCell<Option<SpinnerLine>>,
 }
 
 impl WaitIndicator {
@@ -33,40 +36,43 @@ impl WaitIndicator {
         Self {
             terminal,
             message,
-            aside: Cell::new(false),
-            line: RefCell::new(None),
+            is_hidden: Cell::new(false),
+            spinner: RefCell::new(None),
         }
     }
 
-    pub async fn during<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn show_during<T>(&self, work: impl Future<Output = T>) -> T {
         if !self.terminal.stderr_is {
             return work.await;
         }
-        let say = async {
+
+        let show_spinner = async {
             loop {
-                tokio::time::sleep(PATIENCE).await;
-                if !self.aside.get() && self.line.borrow().is_none() {
-                    *self.line.borrow_mut() = Some(SpinnerLine::start(self.message));
+                tokio::time::sleep(SPINNER_DELAY).await;
+                if !self.is_hidden.get() && self.spinner.borrow().is_none() {
+                    *self.spinner.borrow_mut() = Some(SpinnerLine::start(self.message));
                 }
             }
         };
+
         let result = tokio::select! {
             biased;
             result = work => result,
-            never = say => never,
+            never = show_spinner => never,
         };
-        self.line.take();
+
+        self.spinner.take();
         result
     }
 
-    /// Clears the line until [`Self::back`].
-    pub fn aside(&self) {
-        self.aside.set(true);
-        self.line.take();
+    /// Clears the spinner until [`Self::unhide`] is called.
+    pub fn hide(&self) {
+        self.is_hidden.set(true);
+        self.spinner.take();
     }
 
-    pub fn back(&self) {
-        self.aside.set(false);
+    pub fn unhide(&self) {
+        self.is_hidden.set(false);
     }
 }
 

@@ -1,31 +1,34 @@
-//! JSON schemas of every document: files in `docs/schema/`, and a check for the tests of the screens.
+//! JSON schemas of every document: files in `docs/schema/`, and a check for the tests of the
+//! screens.
 
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 
-use super::Screen;
-use super::backup::{BackupList, RanBackup, StoredBackup};
+use super::CommandOutput;
+use super::backup::{BackupList, OperatorBackupReport, StoredBackup};
 use super::backup_logs::BackupLogs;
 use super::backup_prune::PrunedBackups;
 use super::backup_schedule::ScheduleChange;
 use super::backup_status::BackupSummary;
-use super::can_stop::CanStop;
+use super::can_stop::CanStopReport;
 use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
-use super::grastate::GrastateScreen;
-use super::operation::{Ended, JournalList, JournalStatus, Planned, Progress, Refused};
+use super::grastate::GrastateOutput;
+use super::operation::{
+    JournalList, JournalStatus, OperationReport, PlanOutput, ProgressEvent, RefusalOutput,
+};
 use super::operator_restore::OperatorRestoreReport;
 use super::sql::document::{self, SqlResult, SqlRow};
-use super::sql::side::SqlComparison;
-use super::status::{Status, StatusList};
-use super::structured::{API_VERSION, Failed};
-use super::verified::Verified;
-use super::version::Versions;
+use super::sql::side_by_side::SqlComparison;
+use super::status::{ClusterStatusReport, StatusList};
+use super::structured::{API_VERSION, FailureReport};
+use super::verified::VerifyDataReport;
+use super::version::VersionReport;
 use super::volumes::{VolumeChange, VolumeList};
-use super::waited::Waited;
-use crate::generated;
+use super::waited::WaitReport;
+use crate::tests::generated;
 
-fn schema<T: JsonSchema>(kind: &str) -> Value {
+fn document_schema<T: JsonSchema>(kind: &str) -> Value {
     let mut schema = schemars::schema_for!(T).to_value();
     schema["title"] = json!(kind);
     schema["properties"]["apiVersion"] = json!({"type": "string", "const": API_VERSION});
@@ -37,75 +40,133 @@ fn schema<T: JsonSchema>(kind: &str) -> Value {
     schema
 }
 
-fn all() -> Vec<(&'static str, Value)> {
+fn all_schemas() -> Vec<(&'static str, Value)> {
     vec![
         (
             OperatorRestoreReport::KIND,
-            schema::<OperatorRestoreReport>(OperatorRestoreReport::KIND),
+            document_schema::<OperatorRestoreReport>(OperatorRestoreReport::KIND),
         ),
         (
             PrunedBackups::KIND,
-            schema::<PrunedBackups>(PrunedBackups::KIND),
+            document_schema::<PrunedBackups>(PrunedBackups::KIND),
         ),
         (
             ScheduleChange::KIND,
-            schema::<ScheduleChange>(ScheduleChange::KIND),
+            document_schema::<ScheduleChange>(ScheduleChange::KIND),
         ),
         (
             BackupSummary::KIND,
-            schema::<BackupSummary>(BackupSummary::KIND),
+            document_schema::<BackupSummary>(BackupSummary::KIND),
         ),
-        (BackupList::KIND, schema::<BackupList>(BackupList::KIND)),
+        (
+            BackupList::KIND,
+            document_schema::<BackupList>(BackupList::KIND),
+        ),
         (
             StoredBackup::KIND,
-            schema::<StoredBackup>(StoredBackup::KIND),
+            document_schema::<StoredBackup>(StoredBackup::KIND),
         ),
         (
             SavedTransactions::KIND,
-            schema::<SavedTransactions>(SavedTransactions::KIND),
+            document_schema::<SavedTransactions>(SavedTransactions::KIND),
         ),
-        (RanBackup::KIND, schema::<RanBackup>(RanBackup::KIND)),
-        (BackupLogs::KIND, schema::<BackupLogs>(BackupLogs::KIND)),
-        (CanStop::KIND, schema::<CanStop>(CanStop::KIND)),
-        (Explanation::KIND, schema::<Explanation>(Explanation::KIND)),
+        (
+            OperatorBackupReport::KIND,
+            document_schema::<OperatorBackupReport>(OperatorBackupReport::KIND),
+        ),
+        (
+            BackupLogs::KIND,
+            document_schema::<BackupLogs>(BackupLogs::KIND),
+        ),
+        (
+            CanStopReport::KIND,
+            document_schema::<CanStopReport>(CanStopReport::KIND),
+        ),
+        (
+            Explanation::KIND,
+            document_schema::<Explanation>(Explanation::KIND),
+        ),
         (
             ExplanationList::KIND,
-            schema::<ExplanationList>(ExplanationList::KIND),
+            document_schema::<ExplanationList>(ExplanationList::KIND),
         ),
-        (Failed::KIND, schema::<Failed>(Failed::KIND)),
         (
-            GrastateScreen::KIND,
-            schema::<GrastateScreen>(GrastateScreen::KIND),
+            FailureReport::KIND,
+            document_schema::<FailureReport>(FailureReport::KIND),
+        ),
+        (
+            GrastateOutput::KIND,
+            document_schema::<GrastateOutput>(GrastateOutput::KIND),
         ),
         (
             SqlComparison::KIND,
-            schema::<SqlComparison>(SqlComparison::KIND),
+            document_schema::<SqlComparison>(SqlComparison::KIND),
         ),
-        (document::KIND, schema::<SqlResult>(document::KIND)),
-        (document::ROW_KIND, schema::<SqlRow>(document::ROW_KIND)),
+        (
+            document::RESULT_KIND,
+            document_schema::<SqlResult>(document::RESULT_KIND),
+        ),
+        (
+            document::ROW_KIND,
+            document_schema::<SqlRow>(document::ROW_KIND),
+        ),
         (
             JournalStatus::KIND,
-            schema::<JournalStatus>(JournalStatus::KIND),
+            document_schema::<JournalStatus>(JournalStatus::KIND),
         ),
-        (JournalList::KIND, schema::<JournalList>(JournalList::KIND)),
-        (Ended::KIND, schema::<Ended>(Ended::KIND)),
-        (Planned::KIND, schema::<Planned>(Planned::KIND)),
-        (Progress::KIND, schema::<Progress>(Progress::KIND)),
-        (Refused::KIND, schema::<Refused>(Refused::KIND)),
-        (Status::KIND, schema::<Status>(Status::KIND)),
-        (StatusList::KIND, schema::<StatusList>(StatusList::KIND)),
+        (
+            JournalList::KIND,
+            document_schema::<JournalList>(JournalList::KIND),
+        ),
+        (
+            OperationReport::KIND,
+            document_schema::<OperationReport>(OperationReport::KIND),
+        ),
+        (
+            PlanOutput::KIND,
+            document_schema::<PlanOutput>(PlanOutput::KIND),
+        ),
+        (
+            ProgressEvent::KIND,
+            document_schema::<ProgressEvent>(ProgressEvent::KIND),
+        ),
+        (
+            RefusalOutput::KIND,
+            document_schema::<RefusalOutput>(RefusalOutput::KIND),
+        ),
+        (
+            ClusterStatusReport::KIND,
+            document_schema::<ClusterStatusReport>(ClusterStatusReport::KIND),
+        ),
+        (
+            StatusList::KIND,
+            document_schema::<StatusList>(StatusList::KIND),
+        ),
         (
             VolumeChange::KIND,
-            schema::<VolumeChange>(VolumeChange::KIND),
+            document_schema::<VolumeChange>(VolumeChange::KIND),
         ),
-        (VolumeList::KIND, schema::<VolumeList>(VolumeList::KIND)),
-        (Verified::KIND, schema::<Verified>(Verified::KIND)),
-        (Versions::KIND, schema::<Versions>(Versions::KIND)),
-        (Waited::KIND, schema::<Waited>(Waited::KIND)),
+        (
+            VolumeList::KIND,
+            document_schema::<VolumeList>(VolumeList::KIND),
+        ),
+        (
+            VerifyDataReport::KIND,
+            document_schema::<VerifyDataReport>(VerifyDataReport::KIND),
+        ),
+        (
+            VersionReport::KIND,
+            document_schema::<VersionReport>(VersionReport::KIND),
+        ),
+        (
+            WaitReport::KIND,
+            document_schema::<WaitReport>(WaitReport::KIND),
+        ),
     ]
 }
 
-/// Readers must bear new fields, so schemas allow them. Here a field that the schema does not know is a mistake.
+/// Makes a schema reject unknown fields. Published schemas allow them, because readers must
+/// tolerate new fields; in our tests they are mistakes.
 fn forbid_other_fields(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
@@ -121,14 +182,15 @@ fn forbid_other_fields(schema: &mut Value) {
     }
 }
 
-/// A printed document, checked against the schema of its kind.
-pub fn check(text: &str) {
+/// Asserts that a printed document matches the schema of its kind.
+pub fn assert_matches_schema(text: &str) {
     let document: Value = serde_json::from_str(text).expect("it is JSON");
-    let (_, mut schema) = all()
+    let (_, mut schema) = all_schemas()
         .into_iter()
         .find(|(kind, _)| document["kind"] == *kind)
         .unwrap_or_else(|| panic!("no schema for {text}"));
     forbid_other_fields(&mut schema);
+
     let validator = jsonschema::validator_for(&schema).expect("a schema");
     let mistakes: Vec<String> = validator
         .iter_errors(&document)
@@ -139,9 +201,9 @@ pub fn check(text: &str) {
 
 #[test]
 fn schemas_are_those_of_the_code() {
-    for (kind, schema) in all() {
+    for (kind, schema) in all_schemas() {
         let text = serde_json::to_string_pretty(&schema).expect("a schema is JSON") + "\n";
-        generated::check(&format!("schema/{kind}.json"), &text);
+        generated::assert_doc_is_current(&format!("schema/{kind}.json"), &text);
     }
 }
 
@@ -149,7 +211,7 @@ fn schemas_are_those_of_the_code() {
 fn a_field_without_a_schema_is_found() {
     let known =
         r#"{"apiVersion": "kubectl-mariadb/v1alpha1", "kind": "Version", "clientVersion": "v1"}"#;
-    check(known);
+    assert_matches_schema(known);
     let unknown = known.replace("clientVersion", "client_version");
-    assert!(std::panic::catch_unwind(|| check(&unknown)).is_err());
+    assert!(std::panic::catch_unwind(|| assert_matches_schema(&unknown)).is_err());
 }

@@ -2,42 +2,46 @@
 
 use serde::Serialize;
 
-use crate::cli::global::Format;
+use crate::cli::global::OutputFormat;
 use crate::failure::Failure;
 
-/// Version of every document's form. Additive changes only until 1.0.
+/// The `apiVersion` of every document. Until 1.0, changes are only additive.
 pub const API_VERSION: &str = "kubectl-mariadb/v1alpha1";
 
-/// A value with its type.
+/// A value with its `apiVersion` and `kind`, as it is printed.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Document<'a> {
+struct VersionedDocument<'a> {
     api_version: &'static str,
     kind: &'static str,
-    /// Without its type: otherwise the code that writes each type would be compiled once for each format.
+    /// The type is erased, so that its serialization code is not compiled once for each format.
     #[serde(flatten)]
     value: &'a dyn erased_serde::Serialize,
 }
 
-/// The text of a document, with its last line end. `None`: the format is for users.
+/// Serializes a document in `format`, with a final newline. `None` if the format is text for users.
 #[must_use]
-pub fn text(
-    format: Format,
+pub fn serialize_document(
+    format: OutputFormat,
     kind: &'static str,
     value: &dyn erased_serde::Serialize,
 ) -> Option<String> {
-    let document = Document {
+    let document = VersionedDocument {
         api_version: API_VERSION,
         kind,
         value,
     };
     let text = match format {
-        Format::Table | Format::Wide | Format::Name => return None,
-        Format::Json => serde_json::to_string_pretty(&document).map_err(|error| error.to_string()),
-        Format::Jsonl => serde_json::to_string(&document).map_err(|error| error.to_string()),
-        Format::Yaml => serde_saphyr::to_string(&document).map_err(|error| error.to_string()),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => return None,
+        OutputFormat::Json => {
+            serde_json::to_string_pretty(&document).map_err(|error| error.to_string())
+        }
+        OutputFormat::Jsonl => serde_json::to_string(&document).map_err(|error| error.to_string()),
+        OutputFormat::Yaml => serde_saphyr::to_string(&document).map_err(|error| error.to_string()),
     };
-    // Our own types have string keys and no fallible serializers: nothing in them can fail to be written.
+
+    // Our own types have string keys and no fallible serializers: nothing in them can fail to be
+    // written.
     let text = text.expect("documents are plain maps, lists and strings");
     Some(if text.ends_with('\n') {
         text
@@ -50,14 +54,15 @@ pub fn text(
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Failed<'a> {
+#[cfg_attr(test, schemars(rename = "Failed"))]
+pub struct FailureReport<'a> {
     pub reason: &'static str,
     pub message: &'a str,
     pub hint: Option<&'a str>,
     pub exit_code: u8,
 }
 
-impl<'a> Failed<'a> {
+impl<'a> FailureReport<'a> {
     pub const KIND: &'static str = "Failure";
 
     #[must_use]
@@ -66,7 +71,7 @@ impl<'a> Failed<'a> {
             reason: failure.kind.reason(),
             message: &failure.message,
             hint: failure.hint.as_deref(),
-            exit_code: failure.exit().code(),
+            exit_code: failure.exit_code().code(),
         }
     }
 }

@@ -1,15 +1,16 @@
-//! Colours, decided last: text carries labels, and only here do labels become escape codes.
+//! Colours. Text carries a [`TextStyle`], which becomes escape codes only here.
 
 use std::collections::BTreeMap;
 
 use anstyle::{AnsiColor, Style};
 
-use crate::cli::global::Colour;
+use crate::cli::global::ColourMode;
 use crate::decide::finding::Severity;
 
-/// What a piece of text is. No information is shown by colour alone.
+/// The role of a piece of text, which decides its colour. No information is conveyed by colour
+/// alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Label {
+pub enum TextStyle {
     Plain,
     /// A heading of a table or a block.
     Heading,
@@ -17,14 +18,14 @@ pub enum Label {
     Info,
     Warning,
     Error,
-    /// Not known, or secondary.
+    /// Unknown or secondary information.
     Faint,
-    /// Something to type.
+    /// A command for the user to type.
     Command,
 }
 
-impl Label {
-    const fn style(self) -> Style {
+impl TextStyle {
+    const fn ansi_style(self) -> Style {
         let style = Style::new();
         match self {
             Self::Plain => style,
@@ -40,11 +41,11 @@ impl Label {
         }
     }
 
-    /// `text` as it goes to a stream.
+    /// Wraps `text` in the escape codes of this style, if `use_colour` is set.
     #[must_use]
-    pub fn paint(self, text: &str, colour: bool) -> String {
-        let style = self.style();
-        if colour && !text.is_empty() && style != Style::new() {
+    pub fn paint(self, text: &str, use_colour: bool) -> String {
+        let style = self.ansi_style();
+        if use_colour && !text.is_empty() && style != Style::new() {
             format!("{style}{text}{style:#}")
         } else {
             text.to_owned()
@@ -52,7 +53,7 @@ impl Label {
     }
 }
 
-impl From<Severity> for Label {
+impl From<Severity> for TextStyle {
     fn from(severity: Severity) -> Self {
         match severity {
             Severity::Info => Self::Info,
@@ -62,42 +63,23 @@ impl From<Severity> for Label {
     }
 }
 
-/// Whether a stream gets colours. The flag wins over the environment, the environment over what the stream is.
+/// Whether to use colours on a stream. `--color` overrides the environment, which overrides whether
+/// the stream is a terminal.
 #[must_use]
-pub fn colour(flag: Colour, env: &BTreeMap<String, String>, terminal: bool) -> bool {
-    let set = |name: &str| env.get(name).is_some_and(|value| !value.is_empty());
+pub fn should_use_colour(
+    flag: ColourMode,
+    env: &BTreeMap<String, String>,
+    is_terminal: bool,
+) -> bool {
+    let is_set = |name: &str| env.get(name).is_some_and(|value| !value.is_empty());
     match flag {
-        Colour::Always => true,
-        Colour::Never => false,
-        Colour::Auto if set("NO_COLOR") => false,
-        Colour::Auto if set("CLICOLOR_FORCE") => env["CLICOLOR_FORCE"] != "0",
-        Colour::Auto => terminal && env.get("TERM").is_none_or(|term| term != "dumb"),
+        ColourMode::Always => true,
+        ColourMode::Never => false,
+        ColourMode::Auto if is_set("NO_COLOR") => false,
+        ColourMode::Auto if is_set("CLICOLOR_FORCE") => env["CLICOLOR_FORCE"] != "0",
+        ColourMode::Auto => is_terminal && env.get("TERM").is_none_or(|term| term != "dumb"),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_flag_wins_over_the_environment_and_that_over_the_terminal() {
-        let auto = |pairs: &[(&str, &str)], terminal| {
-            let env = pairs
-                .iter()
-                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-                .collect();
-            colour(Colour::Auto, &env, terminal)
-        };
-        assert!(auto(&[], true));
-        assert!(!auto(&[], false));
-        assert!(!auto(&[("TERM", "dumb")], true));
-        assert!(!auto(&[("NO_COLOR", "1")], true));
-        assert!(auto(&[("NO_COLOR", "")], true));
-        assert!(auto(&[("CLICOLOR_FORCE", "1")], false));
-        assert!(!auto(&[("CLICOLOR_FORCE", "0")], true));
-        assert!(!auto(&[("NO_COLOR", "1"), ("CLICOLOR_FORCE", "1")], true));
-        let no_colour = BTreeMap::from([("NO_COLOR".to_owned(), "1".to_owned())]);
-        assert!(colour(Colour::Always, &no_colour, false));
-        assert!(!colour(Colour::Never, &BTreeMap::new(), true));
-    }
-}
+mod tests;

@@ -2,28 +2,32 @@
 
 use serde::Serialize;
 
-use super::Screen;
-use super::style::Label;
-use super::styled::{Span, Styled};
+use super::CommandOutput;
+use super::style::TextStyle;
+use super::styled::{Span, StyledText};
 use crate::failure::Exit;
-use crate::model::comparison::{ComparedTable, Difference, Sameness};
+use crate::model::comparison::{ComparedTable, RowDifference, TableMatch};
 use crate::model::names::Target;
-use crate::observe::comparison::NAMED;
+use crate::observe::comparison::MAX_REPORTED_ROWS;
 
-/// The rows of the servers of a cluster, compared.
+/// The result of comparing the rows of all servers of a cluster.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Verified {
+#[cfg_attr(test, schemars(rename = "Verified"))]
+pub struct VerifyDataReport {
     pub namespace: String,
     pub name: String,
     /// The server that the others were compared with: the primary, or a Synced member.
-    pub reference: String,
-    /// `true`: every row of every table is the same on all servers. `null`: that is not known.
-    pub same: Option<bool>,
+    #[serde(rename = "reference")]
+    pub reference_pod: String,
+    /// Whether every row of every table is the same on all servers. `null` if that is unknown.
+    #[serde(rename = "same")]
+    pub is_same: Option<bool>,
     pub tables: Vec<VerifiedTable>,
     /// Servers that could not be compared.
-    pub unread: Vec<UnreadServer>,
+    #[serde(rename = "unread")]
+    pub unread_servers: Vec<UnreadServer>,
 }
 
 #[derive(Debug, Serialize)]
@@ -32,8 +36,9 @@ pub struct Verified {
 pub struct VerifiedTable {
     pub database: String,
     pub name: String,
-    /// On the reference.
-    pub rows: u64,
+    /// The number of rows on the `reference` server.
+    #[serde(rename = "rows")]
+    pub row_count: u64,
     pub servers: Vec<VerifiedServer>,
 }
 
@@ -42,23 +47,27 @@ pub struct VerifiedTable {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VerifiedServer {
     pub pod: String,
-    /// `null`: not known, see `why`.
-    pub same: Option<bool>,
+    /// Whether the table has the same rows on this server as on the reference. `null` if that is
+    /// unknown; see `why`.
+    #[serde(rename = "same")]
+    pub is_same: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub why: Option<String>,
-    /// Not more than 20 rows are named.
+    #[serde(rename = "why")]
+    pub unknown_reason: Option<String>,
+    /// The rows that differ, at most 20.
     pub differences: Vec<DifferentRow>,
-    /// There are more than those.
-    pub more: bool,
+    /// Whether more rows differ than `differences` lists.
+    #[serde(rename = "more")]
+    pub has_more: bool,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DifferentRow {
-    /// `id=17`. `null`: the table has no primary key that can be used.
+    /// The primary key of the row, such as `id=17`. `null` if the table has no usable primary key.
     pub key: Option<String>,
-    /// `missing` on this server, `extra` there, or `other values`.
+    /// How the row differs on this server: `missing`, `extra` or `other values`.
     pub difference: &'static str,
 }
 
@@ -67,36 +76,39 @@ pub struct DifferentRow {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnreadServer {
     pub pod: String,
-    pub why: String,
+    #[serde(rename = "why")]
+    pub reason: String,
 }
 
-impl Verified {
+impl VerifyDataReport {
     #[must_use]
     pub fn new(
         target: &Target,
-        reference: &str,
+        reference_pod: &str,
         tables: Vec<ComparedTable>,
         unread: Vec<(String, String)>,
     ) -> Self {
         let tables: Vec<VerifiedTable> = tables.into_iter().map(VerifiedTable::from).collect();
         let servers = || tables.iter().flat_map(|table| &table.servers);
-        let same = if servers().any(|server| server.same == Some(false)) {
+        let is_same = if servers().any(|server| server.is_same == Some(false)) {
             Some(false)
         } else {
-            (unread.is_empty() && servers().all(|server| server.same.is_some())).then_some(true)
+            (unread.is_empty() && servers().all(|server| server.is_same.is_some())).then_some(true)
         };
-        let unread = unread
+
+        let unread_servers = unread
             .into_iter()
-            .map(|(pod, why)| UnreadServer { pod, why })
+            .map(|(pod, reason)| UnreadServer { pod, reason })
             .collect();
-        let (namespace, name) = (target.namespace.clone(), target.name.clone());
+        let namespace = target.namespace.clone();
+        let name = target.name.clone();
         Self {
             namespace,
             name,
-            reference: reference.to_owned(),
-            same,
+            reference_pod: reference_pod.to_owned(),
+            is_same,
             tables,
-            unread,
+            unread_servers,
         }
     }
 }
@@ -104,92 +116,96 @@ impl Verified {
 impl From<ComparedTable> for VerifiedTable {
     fn from(table: ComparedTable) -> Self {
         let server = |(pod, sameness)| {
-            let (same, why, found) = match sameness {
-                Sameness::Same => (Some(true), None, Vec::new()),
-                Sameness::Different(found) => (Some(false), None, found),
-                Sameness::Unknown(why) => (None, Some(why), Vec::new()),
+            let (is_same, unknown_reason, found) = match sameness {
+                TableMatch::Same => (Some(true), None, Vec::new()),
+                TableMatch::Different(found) => (Some(false), None, found),
+                TableMatch::Unknown(why) => (None, Some(why), Vec::new()),
             };
-            let more = found.len() > NAMED;
-            let row = |Difference { key, kind }| DifferentRow {
+            let has_more = found.len() > MAX_REPORTED_ROWS;
+
+            let row = |RowDifference { key, kind }| DifferentRow {
                 key,
                 difference: kind.name(),
             };
             VerifiedServer {
                 pod,
-                same,
-                why,
-                differences: found.into_iter().take(NAMED).map(row).collect(),
-                more,
+                is_same,
+                unknown_reason,
+                differences: found.into_iter().take(MAX_REPORTED_ROWS).map(row).collect(),
+                has_more,
             }
         };
+
         let servers = table.members.into_iter().map(server).collect();
         Self {
             database: table.database,
             name: table.name,
-            rows: table.rows,
+            row_count: table.reference_row_count,
             servers,
         }
     }
 }
 
-impl Screen for Verified {
+impl CommandOutput for VerifyDataReport {
     const KIND: &'static str = "VerifiedData";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        let rows: u64 = self.tables.iter().map(|table| table.rows).sum();
-        let all = format!("{rows} rows in {} tables", self.tables.len());
-        let (label, text) = match self.same {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        let rows: u64 = self.tables.iter().map(|table| table.row_count).sum();
+        let totals = format!("{rows} rows in {} tables", self.tables.len());
+        let (label, text) = match self.is_same {
             Some(true) => (
-                Label::Good,
-                format!("{}: all servers have the same data ({all})", self.name),
+                TextStyle::Good,
+                format!("{}: all servers have the same data ({totals})", self.name),
             ),
             Some(false) => (
-                Label::Error,
+                TextStyle::Error,
                 format!(
-                    "{}: servers have different data ({all}, compared with {})",
-                    self.name, self.reference
+                    "{}: servers have different data ({totals}, compared with {})",
+                    self.name, self.reference_pod
                 ),
             ),
             None => (
-                Label::Warning,
-                format!("{}: not all data could be compared ({all})", self.name),
+                TextStyle::Warning,
+                format!("{}: not all data could be compared ({totals})", self.name),
             ),
         };
-        out.hanging(Vec::new(), label, &text);
-        for server in &self.unread {
-            out.hanging(
-                vec![Span::new(Label::Warning, "  ? ")],
-                Label::Plain,
-                &format!("{}: {}", server.pod, server.why),
+        out.push_wrapped(Vec::new(), label, &text);
+
+        for server in &self.unread_servers {
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, "  ? ")],
+                TextStyle::Plain,
+                &format!("{}: {}", server.pod, server.reason),
             );
         }
+
         for table in &self.tables {
             for server in table
                 .servers
                 .iter()
-                .filter(|server| server.same != Some(true))
+                .filter(|server| server.is_same != Some(true))
             {
                 let subject = format!("{}.{} on {}", table.database, table.name, server.pod);
-                let text = match &server.why {
+                let text = match &server.unknown_reason {
                     Some(why) => format!("{subject}: {why}"),
-                    None => format!("{subject}: {}", server.words()),
+                    None => format!("{subject}: {}", server.describe_differences()),
                 };
-                let label = if server.same.is_none() {
-                    Label::Warning
+                let label = if server.is_same.is_none() {
+                    TextStyle::Warning
                 } else {
-                    Label::Error
+                    TextStyle::Error
                 };
-                out.hanging(vec![Span::new(label, "  - ")], Label::Plain, &text);
+                out.push_wrapped(vec![Span::new(label, "  - ")], TextStyle::Plain, &text);
             }
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![self.name.clone()]
     }
 
-    fn exit(&self) -> Exit {
-        match self.same {
+    fn exit_status(&self) -> Exit {
+        match self.is_same {
             Some(true) => Exit::Ok,
             Some(false) => Exit::Unhealthy,
             None => Exit::Unobserved,
@@ -198,7 +214,7 @@ impl Screen for Verified {
 }
 
 impl VerifiedServer {
-    fn words(&self) -> String {
+    fn describe_differences(&self) -> String {
         let row = |row: &DifferentRow| {
             match &row.key {
             Some(key) => format!("{key} ({})", row.difference),
@@ -206,7 +222,7 @@ impl VerifiedServer {
         }
         };
         let mut rows: Vec<String> = self.differences.iter().map(row).collect();
-        if self.more {
+        if self.has_more {
             rows.push("and more".to_owned());
         }
         rows.join("; ")

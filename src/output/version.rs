@@ -1,12 +1,12 @@
-//! Screens of `version`.
+//! The output of `version`.
 
 use serde::Serialize;
 
-use super::Screen;
-use super::status::{Unknown, split};
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
-use crate::decide::versions::{self, Note, Servers};
+use super::CommandOutput;
+use super::status::{UnknownReason, split_fact};
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
+use crate::decide::versions::{self, VersionGroup, VersionRemark};
 use crate::failure::Exit;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
@@ -23,28 +23,29 @@ pub struct ClientVersion {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Versions {
-    /// With a leading `v`, as kubectl and krew write it.
+#[cfg_attr(test, schemars(rename = "Versions"))]
+pub struct VersionReport {
+    /// The version of the plugin, with a leading `v`, as kubectl and krew write it.
     pub client_version: String,
-    /// The version of the API server. With `--client`, this and all following fields are absent.
+    /// The version of the API server. With `--client`, the document has only `clientVersion`.
     #[cfg_attr(test, schemars(default))]
     pub kubernetes_version: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub kubernetes_version_unknown: Option<Unknown>,
+    pub kubernetes_version_unknown: Option<UnknownReason>,
     #[cfg_attr(test, schemars(default))]
     pub operators: Option<Vec<InstalledOperator>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub operators_unknown: Option<Unknown>,
+    pub operators_unknown: Option<UnknownReason>,
     #[cfg_attr(test, schemars(default))]
     pub clusters: Option<Vec<ClusterVersions>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub clusters_unknown: Option<Unknown>,
+    pub clusters_unknown: Option<UnknownReason>,
     /// Known problems of these versions.
     #[cfg_attr(test, schemars(default))]
     pub notes: Vec<VersionNote>,
 }
 
-/// A mariadb-operator.
+/// An installation of mariadb-operator.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -52,12 +53,12 @@ pub struct Versions {
 pub struct InstalledOperator {
     pub namespace: String,
     pub name: String,
-    /// The version. `null`: the tag of its image contains none.
+    /// The version of the operator. `null` if the tag of its image contains none.
     pub version: Option<String>,
     pub image: String,
 }
 
-/// The servers of a cluster.
+/// The server versions of a cluster.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -66,12 +67,13 @@ pub struct ClusterVersions {
     pub name: String,
     pub servers: Vec<ServerVersions>,
     /// Pods whose server did not report its version.
-    pub unknown: Vec<PodUnknown>,
+    #[serde(rename = "unknown")]
+    pub unknown_pods: Vec<UnknownVersionPod>,
     #[serde(skip)]
-    notes: Vec<Note>,
+    notes: Vec<VersionRemark>,
 }
 
-/// Servers of one version.
+/// The pods of a cluster that run one server version.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -84,7 +86,8 @@ pub struct ServerVersions {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct PodUnknown {
+#[cfg_attr(test, schemars(rename = "PodUnknown"))]
+pub struct UnknownVersionPod {
     pub pod: String,
     pub reason: String,
     pub message: String,
@@ -96,37 +99,44 @@ pub struct PodUnknown {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VersionNote {
     /// The cluster or the operator, as `NAMESPACE/NAME`.
-    pub about: String,
+    #[serde(rename = "about")]
+    pub subject: String,
     pub message: String,
 }
 
 impl ClusterVersions {
     #[must_use]
-    pub fn new(target: &Target, servers: Vec<Servers>, unknown: Vec<(String, Unknown)>) -> Self {
+    pub fn new(
+        target: &Target,
+        servers: Vec<VersionGroup>,
+        unknown: Vec<(String, UnknownReason)>,
+    ) -> Self {
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            notes: versions::of_servers(&target.to_string(), &servers),
+            notes: versions::server_version_notes(&target.to_string(), &servers),
             servers: servers
                 .into_iter()
-                .map(|same| ServerVersions {
-                    version: same.version.to_string(),
-                    pods: same.pods,
+                .map(|group| ServerVersions {
+                    version: group.version.to_string(),
+                    pods: group.pods,
                 })
                 .collect(),
-            unknown: unknown
+            unknown_pods: unknown
                 .into_iter()
-                .map(|(pod, Unknown { reason, message })| PodUnknown {
-                    pod,
-                    reason,
-                    message,
-                })
+                .map(
+                    |(pod, UnknownReason { reason, message })| UnknownVersionPod {
+                        pod,
+                        reason,
+                        message,
+                    },
+                )
                 .collect(),
         }
     }
 }
 
-impl Versions {
+impl VersionReport {
     #[must_use]
     pub fn new(
         client: &str,
@@ -134,11 +144,11 @@ impl Versions {
         operators: &Fact<Vec<OperatorDeployment>>,
         clusters: Fact<Vec<ClusterVersions>>,
     ) -> Self {
-        let mut notes: Vec<Note> = operators
+        let mut notes: Vec<VersionRemark> = operators
             .known()
             .into_iter()
             .flatten()
-            .flat_map(versions::of_operator)
+            .flat_map(versions::operator_version_notes)
             .collect();
         notes.extend(
             clusters
@@ -147,14 +157,16 @@ impl Versions {
                 .flatten()
                 .flat_map(|cluster| cluster.notes.clone()),
         );
-        let (kubernetes_version, kubernetes_version_unknown) = split(kubernetes, Clone::clone);
-        let (operators, operators_unknown) = split(operators, |found| {
+
+        let (kubernetes_version, kubernetes_version_unknown) = split_fact(kubernetes, Clone::clone);
+        let (operators, operators_unknown) = split_fact(operators, |found| {
             found.iter().map(InstalledOperator::from).collect()
         });
         let (clusters, clusters_unknown) = match clusters {
             Fact::Known(clusters) => (Some(clusters), None),
-            Fact::Unknown(why) => (None, Some(Unknown::from(&why))),
+            Fact::Unknown(why) => (None, Some(UnknownReason::from(&why))),
         };
+
         Self {
             client_version: client.to_owned(),
             kubernetes_version,
@@ -165,45 +177,47 @@ impl Versions {
             clusters_unknown,
             notes: notes
                 .into_iter()
-                .map(|Note { about, message }| VersionNote { about, message })
+                .map(|VersionRemark { subject, message }| VersionNote { subject, message })
                 .collect(),
         }
     }
 
-    /// What could not be read, each reason once.
-    fn unknown(&self) -> Vec<(&'static str, &Unknown)> {
+    /// The parts that could not be read, each with its reason. If all have the same reason, it is
+    /// listed once.
+    fn unknown_parts(&self) -> Vec<(&'static str, &UnknownReason)> {
         let all = [
             ("Kubernetes", &self.kubernetes_version_unknown),
             ("Operator", &self.operators_unknown),
             ("Servers", &self.clusters_unknown),
         ];
-        let known: Vec<_> = all
+        let unread: Vec<_> = all
             .into_iter()
             .filter_map(|(what, unknown)| Some((what, unknown.as_ref()?)))
             .collect();
-        match known.as_slice() {
+
+        match unread.as_slice() {
             [(_, first), rest @ ..]
                 if rest.len() == 2 && rest.iter().all(|(_, why)| why == first) =>
             {
                 vec![("Kubernetes, operator and servers", *first)]
             }
-            _ => known,
+            _ => unread,
         }
     }
 
-    fn servers(clusters: &[ClusterVersions], out: &mut Styled) {
+    fn render_servers(clusters: &[ClusterVersions], out: &mut StyledText) {
         let columns = [
             Column {
-                head: "CLUSTER",
-                yields: 0,
+                header: "CLUSTER",
+                drop_priority: 0,
             },
             Column {
-                head: "SERVER",
-                yields: 0,
+                header: "SERVER",
+                drop_priority: 0,
             },
             Column {
-                head: "PODS",
-                yields: 0,
+                header: "PODS",
+                drop_priority: 0,
             },
         ];
         let row = |cluster: &ClusterVersions, version: &str, pods: String| {
@@ -213,37 +227,41 @@ impl Versions {
                 Span::plain(pods),
             ]
         };
+
         let mut rows = Vec::new();
         for cluster in clusters {
             rows.extend(
                 cluster
                     .servers
                     .iter()
-                    .map(|same| row(cluster, &same.version, same.pods.join(", "))),
+                    .map(|group| row(cluster, &group.version, group.pods.join(", "))),
             );
-            if !cluster.unknown.is_empty() {
+            if !cluster.unknown_pods.is_empty() {
                 let pods: Vec<&str> = cluster
-                    .unknown
+                    .unknown_pods
                     .iter()
                     .map(|unknown| unknown.pod.as_str())
                     .collect();
                 rows.push(row(cluster, "?", pods.join(", ")));
             }
         }
+
         if rows.is_empty() {
-            out.line(
-                Label::Plain,
+            out.push_line(
+                TextStyle::Plain,
                 "Servers: none found; use -n or -A for other namespaces",
             );
         } else {
             out.end_line();
-            out.table(&columns, &rows);
+            out.push_table(&columns, &rows);
         }
-        for PodUnknown { pod, message, .. } in clusters.iter().flat_map(|cluster| &cluster.unknown)
+
+        for UnknownVersionPod { pod, message, .. } in
+            clusters.iter().flat_map(|cluster| &cluster.unknown_pods)
         {
-            out.hanging(
-                vec![Span::new(Label::Warning, format!("? {pod}: "))],
-                Label::Plain,
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, format!("? {pod}: "))],
+                TextStyle::Plain,
                 message,
             );
         }
@@ -261,78 +279,81 @@ impl From<&OperatorDeployment> for InstalledOperator {
     }
 }
 
-fn client_line(version: &str, out: &mut Styled) {
-    out.line(Label::Plain, format!("Client Version: {version}"));
+fn render_client_version(version: &str, out: &mut StyledText) {
+    out.push_line(TextStyle::Plain, format!("Client Version: {version}"));
 }
 
-impl Screen for ClientVersion {
-    const KIND: &'static str = Versions::KIND;
+impl CommandOutput for ClientVersion {
+    const KIND: &'static str = VersionReport::KIND;
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        client_line(&self.client_version, out);
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        render_client_version(&self.client_version, out);
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![self.client_version.clone()]
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }
 
-impl Screen for Versions {
+impl CommandOutput for VersionReport {
     const KIND: &'static str = "Version";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        client_line(&self.client_version, out);
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        render_client_version(&self.client_version, out);
         if let Some(version) = &self.kubernetes_version {
-            out.line(Label::Plain, format!("Kubernetes Version: {version}"));
+            out.push_line(TextStyle::Plain, format!("Kubernetes Version: {version}"));
         }
+
         if self.operators.as_ref().is_some_and(Vec::is_empty) {
-            out.line(Label::Plain, "Operator Version: none found");
+            out.push_line(TextStyle::Plain, "Operator Version: none found");
         }
         for operator in self.operators.iter().flatten() {
             let version = operator.version.as_ref().map_or_else(
                 || format!("? ({})", operator.image),
                 |version| format!("v{version}"),
             );
-            out.line(
-                Label::Plain,
+            out.push_line(
+                TextStyle::Plain,
                 format!(
                     "Operator Version: {version} ({}/{})",
                     operator.namespace, operator.name
                 ),
             );
         }
-        for (what, unknown) in self.unknown() {
-            out.hanging(
-                vec![Span::new(Label::Warning, format!("? {what}: "))],
-                Label::Plain,
+
+        for (what, unknown) in self.unknown_parts() {
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, format!("? {what}: "))],
+                TextStyle::Plain,
                 &unknown.message,
             );
         }
+
         if let Some(clusters) = &self.clusters {
-            Self::servers(clusters, out);
+            Self::render_servers(clusters, out);
         }
         if !self.notes.is_empty() {
             out.end_line();
         }
-        for VersionNote { about, message } in &self.notes {
-            out.hanging(
-                vec![Span::new(Label::Warning, format!("note {about}: "))],
-                Label::Plain,
+        for VersionNote { subject, message } in &self.notes {
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, format!("note {subject}: "))],
+                TextStyle::Plain,
                 message,
             );
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![self.client_version.clone()]
     }
 
     /// Only the version of the client is required.
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

@@ -4,46 +4,48 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::status::Status;
-use super::style::Label;
-use super::styled::{Span, Styled};
-use super::{Printer, Screen};
-use crate::decide::wish::Wish;
+use super::status::ClusterStatusReport;
+use super::style::TextStyle;
+use super::styled::{Span, StyledText};
+use super::{CommandOutput, Printer};
+use crate::decide::wait_condition::WaitCondition;
 use crate::failure::Exit;
 
 /// The result of `wait`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Waited {
-    /// The condition, as given with `--for`.
+#[cfg_attr(test, schemars(rename = "Waited"))]
+pub struct WaitReport {
+    /// The conditions, as given with `--for`.
     pub r#for: Vec<String>,
-    /// Whether the condition was met in two checks at least 8 s apart.
-    pub met: bool,
+    /// Whether the conditions were met in two checks at least 8 s apart.
+    #[serde(rename = "met")]
+    pub is_met: bool,
     pub waited_seconds: f64,
-    /// What was missing at the end. Empty: the condition was met.
+    /// What was still missing at the end. Empty if the conditions were met.
     pub missing: Vec<String>,
-    /// 0 met, 6 timed out, 130 interrupted.
+    /// The exit code: 0 met, 6 timed out, 130 interrupted.
     pub exit_code: u8,
-    /// The last check. `null`: there was none.
-    pub status: Option<Status>,
+    /// The status of the cluster at the last check. `null` if there was no check.
+    pub status: Option<ClusterStatusReport>,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
 }
 
-impl Waited {
+impl WaitReport {
     #[must_use]
     pub fn new(
-        wishes: &[Wish],
+        conditions: &[WaitCondition],
         exit: Exit,
         waited: Duration,
         missing: Vec<String>,
-        status: Option<Status>,
+        status: Option<ClusterStatusReport>,
     ) -> Self {
         Self {
-            r#for: wishes.iter().map(ToString::to_string).collect(),
-            met: exit == Exit::Ok,
+            r#for: conditions.iter().map(ToString::to_string).collect(),
+            is_met: exit == Exit::Ok,
             waited_seconds: (waited.as_secs_f64() * 10.0).round() / 10.0,
             missing,
             exit_code: exit.code(),
@@ -53,56 +55,60 @@ impl Waited {
     }
 }
 
-/// Prints what is missing on stderr when that changes, but not more often than it can be read.
+/// Prints on stderr what `wait` is still waiting for, whenever that changes, but not too often to
+/// read.
 pub struct WaitReporter {
-    wishes: String,
-    last: Option<(String, Instant)>,
+    conditions: String,
+    last_printed: Option<(String, Instant)>,
 }
 
-/// Numbers change all the time: a sentence that differs in them alone waits so long.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Minimum interval between progress lines that differ only in numbers, which change all the time.
+const NUMBER_UPDATE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl WaitReporter {
     #[must_use]
-    pub fn new(wishes: &[Wish]) -> Self {
-        let wishes: Vec<String> = wishes.iter().map(ToString::to_string).collect();
+    pub fn new(conditions: &[WaitCondition]) -> Self {
+        let conditions: Vec<String> = conditions.iter().map(ToString::to_string).collect();
         Self {
-            wishes: wishes.join(" and "),
-            last: None,
+            conditions: conditions.join(" and "),
+            last_printed: None,
         }
     }
 
-    pub fn say(&mut self, missing: &[String], printer: &mut Printer) {
+    pub fn report_missing(&mut self, missing: &[String], printer: &mut Printer) {
         let text = missing.join("; ");
-        let words = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
-        let new = self.last.as_ref().is_none_or(|(said, at)| {
-            words(said) != words(&text) || (*said != text && at.elapsed() >= PATIENCE)
+        let without_digits = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
+        let should_print = self.last_printed.as_ref().is_none_or(|(previous, at)| {
+            without_digits(previous) != without_digits(&text)
+                || (*previous != text && at.elapsed() >= NUMBER_UPDATE_INTERVAL)
         });
-        if new {
-            printer.progress(&format!("waiting for {}: {text}", self.wishes));
-            self.last = Some((text, Instant::now()));
+
+        if should_print {
+            printer.print_progress(&format!("waiting for {}: {text}", self.conditions));
+            self.last_printed = Some((text, Instant::now()));
         }
     }
 }
 
-impl Screen for Waited {
+impl CommandOutput for WaitReport {
     const KIND: &'static str = "Waited";
 
-    fn screen(&self, wide: bool, out: &mut Styled) {
-        let wishes = self.r#for.join(" and ");
-        let (label, what) = match self.exit {
-            Exit::Ok => (Label::Good, "met"),
-            Exit::Interrupted => (Label::Warning, "interrupted"),
-            _ => (Label::Error, "timed out"),
+    fn render(&self, wide: bool, out: &mut StyledText) {
+        let conditions = self.r#for.join(" and ");
+        let (label, outcome) = match self.exit {
+            Exit::Ok => (TextStyle::Good, "met"),
+            Exit::Interrupted => (TextStyle::Warning, "interrupted"),
+            _ => (TextStyle::Error, "timed out"),
         };
         let text = match self.exit {
             Exit::Ok => format!(
-                ": {wishes}, in two checks, after {:.1} s",
+                ": {conditions}, in two checks, after {:.1} s",
                 self.waited_seconds
             ),
-            _ => format!(": not {wishes} after {:.1} s", self.waited_seconds),
+            _ => format!(": not {conditions} after {:.1} s", self.waited_seconds),
         };
-        out.hanging(vec![Span::new(label, what)], Label::Plain, &text);
+        out.push_wrapped(vec![Span::new(label, outcome)], TextStyle::Plain, &text);
+
         // The headline of the last check follows anyway.
         let headline = self.status.as_ref().map(|status| &status.headline);
         for missing in self
@@ -110,19 +116,23 @@ impl Screen for Waited {
             .iter()
             .filter(|missing| Some(*missing) != headline)
         {
-            out.hanging(vec![Span::plain("  - ")], Label::Plain, missing);
+            out.push_wrapped(vec![Span::plain("  - ")], TextStyle::Plain, missing);
         }
+
         if let Some(status) = &self.status {
             out.end_line();
-            status.screen(wide, out);
+            status.render(wide, out);
         }
     }
 
-    fn names(&self) -> Vec<String> {
-        self.status.iter().flat_map(Screen::names).collect()
+    fn name_lines(&self) -> Vec<String> {
+        self.status
+            .iter()
+            .flat_map(CommandOutput::name_lines)
+            .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }

@@ -6,25 +6,27 @@ use tokio::sync::mpsc;
 
 use super::Terminal;
 
-/// Reads keys until it is dropped; then the terminal is as it was before.
-pub struct Keys {
+/// Reads single keys from the terminal. Dropping it restores the terminal's mode.
+pub struct KeyReader {
     pressed: mpsc::UnboundedReceiver<u8>,
     #[cfg(unix)]
-    mode: Option<mode::Changed>,
+    saved_mode: Option<mode::SavedTerminalMode>,
 }
 
-impl Keys {
-    /// Nothing is read if stdin is no terminal: it may be the input of another program.
+impl KeyReader {
+    /// Starts to read keys. Nothing is read if stdin is not a terminal, because it may be the input
+    /// of another program.
     #[must_use]
-    pub fn of(terminal: Terminal, stdin: &mut Box<dyn Read + Send>) -> Self {
+    pub fn new(terminal: Terminal, stdin: &mut Box<dyn Read + Send>) -> Self {
         let (sender, pressed) = mpsc::unbounded_channel();
         #[cfg(unix)]
-        let mode = (terminal.own && terminal.stdin_is)
-            .then(mode::Changed::each_key)
+        let saved_mode = (terminal.own && terminal.stdin_is)
+            .then(mode::SavedTerminalMode::enter_single_key_mode)
             .flatten();
+
         if terminal.stdin_is {
             let mut stdin = std::mem::replace(stdin, Box::new(std::io::empty()));
-            // Ends with the process at the latest: nothing else can end a read.
+            // The thread ends with the process at the latest: nothing else can interrupt a read.
             std::thread::spawn(move || {
                 let mut key = [0];
                 while stdin.read(&mut key).is_ok_and(|read| read == 1)
@@ -32,15 +34,16 @@ impl Keys {
                 {}
             });
         }
+
         Self {
             pressed,
             #[cfg(unix)]
-            mode,
+            saved_mode,
         }
     }
 
     /// Waits until `q` or `Q` is pressed.
-    pub async fn quit(&mut self) {
+    pub async fn wait_for_quit(&mut self) {
         while let Some(key) = self.pressed.recv().await {
             if matches!(key, b'q' | b'Q') {
                 return;
@@ -49,29 +52,31 @@ impl Keys {
         std::future::pending::<()>().await;
     }
 
-    /// Stops this process, with the terminal's modes as they were. When it is continued, the next [`ScreenSignal`] is
-    /// [`ScreenSignal::Redraw`].
+    /// Stops this process, with the terminal's modes as they were. When it is continued, the next
+    /// [`ScreenSignal`] is [`ScreenSignal::Redraw`].
     pub fn suspend(&self) {
         #[cfg(unix)]
         {
-            self.mode.as_ref().map(mode::Changed::undo);
-            mode::stop();
+            if let Some(saved) = &self.saved_mode {
+                saved.restore();
+            }
+            mode::stop_process();
         }
     }
 }
 
-/// Gives the terminal back as it is now, with its cursor, when it is dropped.
+/// Restores the terminal's mode and cursor when it is dropped.
 pub struct TerminalGuard {
     #[cfg(unix)]
-    mode: Option<mode::Changed>,
+    saved_mode: Option<mode::SavedTerminalMode>,
 }
 
 impl TerminalGuard {
     #[must_use]
-    pub fn at_end() -> Self {
+    pub fn save() -> Self {
         Self {
             #[cfg(unix)]
-            mode: mode::Changed::not_yet(),
+            saved_mode: mode::SavedTerminalMode::save(),
         }
     }
 }
@@ -79,49 +84,50 @@ impl TerminalGuard {
 impl Drop for TerminalGuard {
     fn drop(&mut self) {
         #[cfg(unix)]
-        self.mode.take();
+        self.saved_mode.take();
         let _ = dialoguer::console::Term::stderr().show_cursor();
     }
 }
 
-/// What a live screen has to handle.
+/// A signal that a live screen has to handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScreenSignal {
-    /// Everything has to be drawn anew: another size, or back from the background.
+    /// The screen must be redrawn, because its size has changed or the process is back from the
+    /// background.
     Redraw,
-    /// Ctrl-Z: give the terminal back, then [`Keys::suspend`].
+    /// Ctrl-Z was pressed: restore the screen, then call [`KeyReader::suspend`].
     Suspend,
 }
 
-/// The signals that are about the screen.
-pub struct ScreenSignals {
+/// Listens for the signals that affect a live screen.
+pub struct ScreenSignalListener {
     #[cfg(unix)]
     signals: Option<[tokio::signal::unix::Signal; 3]>,
 }
 
-impl ScreenSignals {
-    /// Only in an event loop.
+impl ScreenSignalListener {
+    /// Starts to listen. Must be called inside the async runtime.
     #[must_use]
-    pub fn of(terminal: Terminal) -> Self {
+    pub fn new(terminal: Terminal) -> Self {
         #[cfg(not(unix))]
         let _ = terminal;
         Self {
             #[cfg(unix)]
             signals: if terminal.own && terminal.stdout_is {
-                mode::signals()
+                mode::listen_for_screen_signals()
             } else {
                 None
             },
         }
     }
 
-    pub async fn next(&mut self) -> ScreenSignal {
+    pub async fn next_signal(&mut self) -> ScreenSignal {
         #[cfg(unix)]
         if let Some([resized, resumed, suspended]) = &mut self.signals {
             return tokio::select! {
                 Some(()) = resized.recv() => ScreenSignal::Redraw,
                 Some(()) = resumed.recv() => {
-                    mode::each_key_again();
+                    mode::reenter_single_key_mode();
                     ScreenSignal::Redraw
                 }
                 Some(()) = suspended.recv() => ScreenSignal::Suspend,
@@ -139,59 +145,62 @@ mod mode {
     use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
     use tokio::signal::unix::{Signal, SignalKind, signal};
 
-    /// How the terminal was.
-    pub struct Changed(Termios);
+    /// The original mode of the terminal, which is restored when this is dropped.
+    pub struct SavedTerminalMode(Termios);
 
-    impl Changed {
-        /// Keys come one by one and are not shown; Ctrl-C and Ctrl-Z stay what they are.
-        pub fn each_key() -> Option<Self> {
+    impl SavedTerminalMode {
+        /// Saves the mode, and switches to reading single keys without echo. Ctrl-C and Ctrl-Z keep
+        /// their meaning.
+        pub fn enter_single_key_mode() -> Option<Self> {
             let before = tcgetattr(stdin()).ok()?;
-            set(&before);
+            apply_single_key_mode(&before);
             Some(Self(before))
         }
 
-        /// Something else is about to change them.
-        pub fn not_yet() -> Option<Self> {
+        /// Saves the mode without changing it, before other code changes it.
+        pub fn save() -> Option<Self> {
             tcgetattr(stdin()).ok().map(Self)
         }
 
-        pub fn undo(&self) {
+        pub fn restore(&self) {
             let _ = tcsetattr(stdin(), OptionalActions::Now, &self.0);
         }
     }
 
-    impl Drop for Changed {
+    impl Drop for SavedTerminalMode {
         fn drop(&mut self) {
-            self.undo();
+            self.restore();
         }
     }
 
-    fn set(before: &Termios) {
-        let mut each = before.clone();
-        each.local_modes
+    fn apply_single_key_mode(before: &Termios) {
+        let mut modified = before.clone();
+        modified
+            .local_modes
             .remove(LocalModes::ICANON | LocalModes::ECHO);
-        let _ = tcsetattr(stdin(), OptionalActions::Now, &each);
+        let _ = tcsetattr(stdin(), OptionalActions::Now, &modified);
     }
 
-    /// The shell has set its own modes while we were in the background.
-    pub fn each_key_again() {
+    /// Switches to single keys again, because the shell has set its own mode while this process was
+    /// in the background.
+    pub fn reenter_single_key_mode() {
         if let Ok(now) = tcgetattr(stdin()) {
-            set(&now);
+            apply_single_key_mode(&now);
         }
     }
 
-    pub fn signals() -> Option<[Signal; 3]> {
+    pub fn listen_for_screen_signals() -> Option<[Signal; 3]> {
         let caught = |kind| signal(kind).ok();
-        let of = |signal: process::Signal| SignalKind::from_raw(signal.as_raw());
+        let signal_kind = |signal: process::Signal| SignalKind::from_raw(signal.as_raw());
         Some([
             caught(SignalKind::window_change())?,
-            caught(of(process::Signal::CONT))?,
-            caught(of(process::Signal::TSTP))?,
+            caught(signal_kind(process::Signal::CONT))?,
+            caught(signal_kind(process::Signal::TSTP))?,
         ])
     }
 
-    /// A caught SIGTSTP does not stop the process; SIGSTOP does.
-    pub fn stop() {
+    /// Stops this process with SIGSTOP, because a caught SIGTSTP does not stop it.
+    pub fn stop_process() {
         let _ = process::kill_process(process::getpid(), process::Signal::STOP);
     }
 }

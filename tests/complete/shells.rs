@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{TIMEOUT, fleet};
-use crate::support::terminal::{PROGRAM, Terminal};
+use crate::support::terminal::{PLUGIN_BINARY, PseudoTerminal};
 
-/// Whether this shell is installed. If not, the test says so past the output capture of the harness, so that the skip is visible.
+/// Whether this shell is installed. If not, the test says so past the output capture of the
+/// harness, so that the skip is visible.
 fn is_here(shell: &str) -> bool {
     let here = Command::new(shell).arg("--version").output().is_ok();
     if !here {
@@ -19,14 +20,18 @@ fn is_here(shell: &str) -> bool {
 
 /// The first word on a line that is typed.
 fn program() -> &'static str {
-    Path::new(PROGRAM).file_name().unwrap().to_str().unwrap()
+    Path::new(PLUGIN_BINARY)
+        .file_name()
+        .unwrap()
+        .to_str()
+        .unwrap()
 }
 
 /// A search path that leads to the program.
 fn path() -> String {
     format!(
         "{}:/usr/bin:/bin",
-        Path::new(PROGRAM).parent().unwrap().display()
+        Path::new(PLUGIN_BINARY).parent().unwrap().display()
     )
 }
 
@@ -74,7 +79,7 @@ async fn bash_offers_what_the_program_says() {
                 "-c",
                 driver,
                 "driver",
-                PROGRAM,
+                PLUGIN_BINARY,
                 line,
                 &kind.to_string(),
             ]);
@@ -133,31 +138,31 @@ async fn zsh_offers_what_the_program_says() {
     let (_world, server) = fleet().await;
     let person = move || {
         let program = program();
-        let mut zsh = Terminal::of("zsh", &["-fi"], &server.kubeconfig());
-        zsh.wait("prompt> ");
+        let mut zsh = PseudoTerminal::with_program("zsh", &["-fi"], &server.kubeconfig());
+        zsh.wait_for_text("prompt> ");
         let path = path();
-        zsh.keys(&format!(
+        zsh.send_keys(&format!(
             "export PATH={path} {TIMEOUT}=1m; autoload -Uz compinit; compinit -uD\r"
         ));
-        zsh.keys(&format!(
+        zsh.send_keys(&format!(
             "source <({program} completion zsh); echo be''gin\r"
         ));
-        zsh.wait("begin\r\n");
-        zsh.keys(&format!("{program} status \t"));
-        zsh.wait("-- StatefulSet, 2 replicas");
-        zsh.wait("-- StatefulSet, 1 replica");
+        zsh.wait_for_text("begin\r\n");
+        zsh.send_keys(&format!("{program} status \t"));
+        zsh.wait_for_text("-- StatefulSet, 2 replicas");
+        zsh.wait_for_text("-- StatefulSet, 1 replica");
         // One word that fits is typed; then the line is thrown away.
         for (line, completed) in [
             ("status o\t", "status orders "),
             ("status --namespace=dep\t", "--namespace=depot "),
         ] {
-            zsh.keys(&format!("\x15{program} {line}"));
-            zsh.until(completed, |screen| {
+            zsh.send_keys(&format!("\x15{program} {line}"));
+            zsh.wait_for_screen(completed, |screen| {
                 screen.contents().contains(completed.trim_end())
             });
         }
-        zsh.keys("\x15exit\r");
-        assert_eq!(zsh.exit(), 0);
+        zsh.send_keys("\x15exit\r");
+        assert_eq!(zsh.wait_for_exit(), 0);
     };
     tokio::task::spawn_blocking(person).await.unwrap();
 }

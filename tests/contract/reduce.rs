@@ -1,7 +1,8 @@
-//! A contract: steps, and what `status` shows after each. The model world and real servers both have to keep it.
+//! A contract: steps, and what `status` shows after each. The model world and real servers both
+//! have to keep it.
 //!
-//! A step is a line at the margin, the lines of its state are indented. Only what is the same in every run is part of a state:
-//! no time, address, UUID or number of a transaction.
+//! A step is a line at the margin, the lines of its state are indented. Only what is the same in
+//! every run is part of a state: no time, address, UUID or number of a transaction.
 
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::world::{Cluster, Engine, Node, Sql};
+use crate::support::world::{ClusterEngine, NodeState, SimCluster, SqlBehavior};
 
 use super::site::{BAD_SETTING_LOG, NODES, Obstacle, ObstacleKind, Site};
 
@@ -142,20 +142,22 @@ impl Shape {
         }
     }
 
-    fn healthy_cluster(self, is_ordered: bool) -> Cluster {
-        let galera = || Cluster::galera("shop", "db", 3);
-        let replication = |members| Cluster::replication("shop", "db", members);
+    fn healthy_cluster(self, is_ordered: bool) -> SimCluster {
+        let galera = || SimCluster::galera("shop", "db", 3);
+        let replication = |members| SimCluster::replication("shop", "db", members);
 
         match self {
-            Self::Galera => galera().controlled(is_ordered),
-            Self::Replication => replication(3).controlled(is_ordered).led_by(0),
+            Self::Galera => galera().with_controller(is_ordered),
+            Self::Replication => replication(3).with_controller(is_ordered).with_primary(0),
             Self::Single => {
-                let mut cluster = replication(1).controlled(is_ordered);
+                let mut cluster = replication(1).with_controller(is_ordered);
                 cluster.member(0).starts_read_only = Some(false);
                 cluster
             }
-            Self::OperatorGalera => galera().controlled(false).operated(),
-            Self::OperatorReplication => replication(3).controlled(false).operated(),
+            Self::OperatorGalera => galera().with_controller(false).with_active_operator(),
+            Self::OperatorReplication => {
+                replication(3).with_controller(false).with_active_operator()
+            }
         }
     }
 }
@@ -214,12 +216,14 @@ impl Scenario {
     }
 
     pub fn generate(seed: u64) -> Self {
-        let (mut random, singles) = (Random(seed), single_faults());
+        let mut random = Random(seed);
+        let singles = single_faults();
         let (shape, faults) = match singles.get(usize::try_from(seed).unwrap()) {
             Some((shape, fault)) => (*shape, vec![*fault]),
             None => {
                 let (shape, _) = singles[random.below(singles.len())];
-                let (all, count) = (shape.faults(), 2 + random.below(2));
+                let all = shape.faults();
+                let count = 2 + random.below(2);
                 let faults = (0..count).map(|_| all[random.below(all.len())]);
                 (shape, faults.collect())
             }
@@ -251,30 +255,34 @@ impl Scenario {
 }
 
 /// Three rows wherever clients can write.
-fn write_as_clients(cluster: &mut Cluster) {
+fn write_as_clients(cluster: &mut SimCluster) {
     match &mut cluster.engine {
-        Engine::Galera(galera) => {
-            for component in galera.primaries() {
+        ClusterEngine::Galera(galera) => {
+            for component in galera.primary_components() {
                 galera.write(*component.first().unwrap(), 3);
             }
         }
-        Engine::Gtid(replication) => {
-            let selected = cluster.clients.unwrap();
-            let responds = cluster.members[&selected].sql == Sql::Answers;
-            if responds && replication.runs(selected) && !replication.server(selected).read_only {
+        ClusterEngine::Gtid(replication) => {
+            let selected = cluster.client_service_target.unwrap();
+            let responds = cluster.members[&selected].sql == SqlBehavior::Responds;
+            if responds
+                && replication.is_running(selected)
+                && !replication.server(selected).read_only
+            {
                 replication.write(selected, 3);
             }
         }
     }
 }
 
-/// A fault that the present state rules out, such as the crash of a server that is down, is skipped.
+/// A fault that the present state rules out, such as the crash of a server that is down, is
+/// skipped.
 async fn inject(site: &Site, event: Event) {
-    let primary = site.with_cluster(|cluster| cluster.clients.unwrap_or(0));
+    let primary = site.with_cluster(|cluster| cluster.client_service_target.unwrap_or(0));
     let ordinal = site.with_cluster(|cluster| match (&cluster.engine, event.fault) {
         (_, Fault::OnPrimary(_) | Fault::HungPrimary | Fault::ReadOnlyPrimary) => primary,
-        (Engine::Gtid(_), _) if cluster.members.len() == 1 => primary,
-        (Engine::Gtid(_), _) if event.ordinal == primary => (primary + 1) % 3,
+        (ClusterEngine::Gtid(_), _) if cluster.members.len() == 1 => primary,
+        (ClusterEngine::Gtid(_), _) if event.ordinal == primary => (primary + 1) % 3,
         _ => event.ordinal,
     });
 
@@ -298,10 +306,10 @@ async fn inject(site: &Site, event: Event) {
 fn is_untouched(site: &Site, ordinal: u32) -> bool {
     let obstacles = site.surroundings().obstacles.clone();
     let runs = site.with_cluster(|cluster| {
-        let is_bootstrapping = cluster.bootstrap_node().is_some();
+        let is_bootstrapping = cluster.bootstrap_pod().is_some();
         !is_bootstrapping
-            && cluster.engine.runs(ordinal)
-            && cluster.member(ordinal).sql == Sql::Answers
+            && cluster.engine.is_running(ordinal)
+            && cluster.member(ordinal).sql == SqlBehavior::Responds
     });
     runs && obstacles.iter().all(|obstacle| obstacle.ordinal != ordinal)
 }
@@ -320,7 +328,7 @@ fn add_obstacle(site: &Site, kind: ObstacleKind, ordinal: u32) {
     let mut surroundings = site.surroundings();
     let mut world = site.world.lock();
     let cluster = world.cluster("db");
-    if cluster.clients == Some(ordinal) {
+    if cluster.client_service_target == Some(ordinal) {
         write_without_replicas(cluster, ordinal);
     }
     match kind {
@@ -331,12 +339,12 @@ fn add_obstacle(site: &Site, kind: ObstacleKind, ordinal: u32) {
         }
         ObstacleKind::NodeReboots | ObstacleKind::NodeDestroyed => {
             cluster.engine.kill(ordinal);
-            cluster.controller.no_room = Some(ordinal);
-            world.helpers.unreadable.insert(ordinal);
+            cluster.controller.unschedulable_ordinal = Some(ordinal);
+            world.helpers.unreadable_volumes.insert(ordinal);
             let node = NODES[ordinal as usize].to_owned();
-            world.nodes.insert(node, Node::Unresponsive);
+            world.nodes.insert(node, NodeState::Unresponsive);
         }
-        ObstacleKind::NetworkPartition => cluster.as_galera().cut(&[&[], &[ordinal]]),
+        ObstacleKind::NetworkPartition => cluster.as_galera().partition_network(&[&[], &[ordinal]]),
         ObstacleKind::ReplicaLag => match &mut cluster.as_replication().server(ordinal).channel {
             Some(channel) if channel.lag_seconds.is_some() => channel.lag_seconds = Some(300),
             _ => return,
@@ -350,7 +358,7 @@ fn add_obstacle(site: &Site, kind: ObstacleKind, ordinal: u32) {
 }
 
 /// Two rows that the primary acknowledges, and that have not reached any replica yet.
-fn write_without_replicas(cluster: &mut Cluster, primary: u32) {
+fn write_without_replicas(cluster: &mut SimCluster, primary: u32) {
     let ordinals: Vec<u32> = cluster.members.keys().copied().collect();
     let replication = cluster.as_replication();
     if replication.server(primary).read_only {
@@ -359,8 +367,8 @@ fn write_without_replicas(cluster: &mut Cluster, primary: u32) {
 
     for ordinal in ordinals {
         let channel = replication.server(ordinal).channel.as_mut();
-        if let Some(channel) = channel.filter(|channel| channel.io == "Yes") {
-            channel.io = "Connecting";
+        if let Some(channel) = channel.filter(|channel| channel.io_state == "Yes") {
+            channel.io_state = "Connecting";
         }
     }
     replication.write(primary, 2);
@@ -377,10 +385,12 @@ fn change_running(site: &Site, ordinal: u32, fault: Fault) {
         .collect();
 
     site.with_cluster(|cluster| match fault {
-        Fault::HungServer | Fault::HungPrimary => cluster.member(ordinal).sql = Sql::Unresponsive,
+        Fault::HungServer | Fault::HungPrimary => {
+            cluster.member(ordinal).sql = SqlBehavior::Unresponsive;
+        }
         Fault::FullVolume => cluster.member(ordinal).used_percent = 96,
         Fault::ScaledToZero => cluster.scale_from_outside(0),
-        _ if matches!(cluster.engine, Engine::Galera(_)) => {
+        _ if matches!(cluster.engine, ClusterEngine::Galera(_)) => {
             break_galera(cluster, fault, ordinal, &others);
         }
         _ => break_replication(cluster, fault, ordinal, &others),
@@ -399,8 +409,8 @@ fn change_running(site: &Site, ordinal: u32, fault: Fault) {
     }
 }
 
-fn break_galera(cluster: &mut Cluster, fault: Fault, ordinal: u32, others: &[u32]) {
-    let kill_others = |cluster: &mut Cluster| {
+fn break_galera(cluster: &mut SimCluster, fault: Fault, ordinal: u32, others: &[u32]) {
+    let kill_others = |cluster: &mut SimCluster| {
         cluster.as_galera().kill(others);
         others.iter().for_each(|other| cluster.crash_loop(*other));
     };
@@ -412,13 +422,15 @@ fn break_galera(cluster: &mut Cluster, fault: Fault, ordinal: u32, others: &[u32
             kill_others(cluster);
         }
         Fault::QuorumLost => kill_others(cluster),
-        Fault::SplitBrain if others.len() == 2 && cluster.as_galera().primaries().len() == 1 => {
-            cluster.as_galera().cut(&[others, &[ordinal]]);
+        Fault::SplitBrain
+            if others.len() == 2 && cluster.as_galera().primary_components().len() == 1 =>
+        {
+            cluster.as_galera().partition_network(&[others, &[ordinal]]);
             cluster.as_galera().pc_bootstrap(ordinal);
-            cluster.as_galera().heal();
+            cluster.as_galera().heal_network();
         }
         Fault::Disconnected => cluster.as_galera().disconnect(ordinal),
-        Fault::ForcedBootstrapLeft => cluster.tell_operator(|spec| {
+        Fault::ForcedBootstrapLeft => cluster.edit_operator_spec(|spec| {
             let pod = format!("db-{ordinal}");
             spec["galera"]["recovery"]["forceClusterBootstrapInPod"] = json!(pod);
         }),
@@ -426,20 +438,24 @@ fn break_galera(cluster: &mut Cluster, fault: Fault, ordinal: u32, others: &[u32
     }
 }
 
-fn break_replication(cluster: &mut Cluster, fault: Fault, ordinal: u32, others: &[u32]) {
+fn break_replication(cluster: &mut SimCluster, fault: Fault, ordinal: u32, others: &[u32]) {
     let replication = cluster.as_replication();
     if fault == Fault::ReadOnlyPrimary {
         replication.server(ordinal).read_only = true;
         return;
     }
     let channel = replication.server(ordinal).channel.as_mut();
-    let Some(channel) = channel.filter(|channel| channel.io == "Yes" && channel.sql_running) else {
+    let Some(channel) =
+        channel.filter(|channel| channel.io_state == "Yes" && channel.is_sql_running)
+    else {
         return;
     };
 
     let old_primary = channel.source;
     match fault {
-        Fault::StoppedReplica => drop(replication.order(ordinal, "STOP SLAVE", |_| None)),
+        Fault::StoppedReplica => {
+            let _ = replication.execute_admin_statement(ordinal, "STOP SLAVE", |_| None);
+        }
         Fault::DuplicateKey => channel.stop_applying(1062, "Duplicate entry '7' for key 'PRIMARY'"),
         Fault::ErrantReplica => {
             channel.stop_applying(1950, "An attempt was made to binlog a GTID out of order");
@@ -447,7 +463,7 @@ fn break_replication(cluster: &mut Cluster, fault: Fault, ordinal: u32, others: 
         }
         Fault::WritableReplica => replication.server(ordinal).read_only = false,
         Fault::DetachedReplica => replication.server(ordinal).channel = None,
-        Fault::ServiceToReplica => cluster.clients = Some(ordinal),
+        Fault::ServiceToReplica => cluster.client_service_target = Some(ordinal),
         Fault::TwoWritable | Fault::LeftOnOldPrimary if others.len() == 2 => {
             let promoted = replication.server(ordinal);
             (promoted.channel, promoted.read_only) = (None, false);
@@ -461,7 +477,7 @@ fn break_replication(cluster: &mut Cluster, fault: Fault, ordinal: u32, others: 
             } else {
                 replication.server(old_primary).read_only = true;
             }
-            cluster.clients = Some(ordinal);
+            cluster.client_service_target = Some(ordinal);
         }
         _ => {}
     }

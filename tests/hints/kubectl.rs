@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::support::world::{Cluster, Pod};
+use crate::support::world::{PodState, SimCluster};
 
 use super::shell::Invocation;
 use super::site::{OUT_OF_SERVICE, Site};
@@ -31,7 +31,8 @@ struct Arguments<'a> {
 
 impl<'a> Arguments<'a> {
     fn parse(words: &'a [String]) -> Self {
-        let (mut positional, mut flags) = (Vec::new(), BTreeMap::new());
+        let mut positional = Vec::new();
+        let mut flags = BTreeMap::new();
         let mut words = words.iter().map(String::as_str);
 
         while let Some(word) = words.next() {
@@ -117,10 +118,10 @@ fn check_object_exists(site: &Site, positional: &[&str]) -> Result<(), Defect> {
     }
 }
 
-fn ordinal_of(cluster: &Cluster, pod: &str) -> Result<u32, Defect> {
+fn ordinal_of(cluster: &SimCluster, pod: &str) -> Result<u32, Defect> {
     let mut members = cluster.members.iter();
-    let found =
-        members.find(|(ordinal, it)| cluster.pod(**ordinal) == pod && it.pod != Pod::Absent);
+    let found = members
+        .find(|(ordinal, it)| cluster.pod_name(**ordinal) == pod && it.pod != PodState::Absent);
     let ordinal = found.map(|(ordinal, _)| *ordinal);
     ordinal.ok_or_else(|| unusable(format!("there is no pod {pod}")))
 }
@@ -144,13 +145,13 @@ fn change(site: &Site, args: &Arguments) -> Result<(), Defect> {
         // Without the flag, kubectl would wait until the pod is deleted, too.
         ["delete", "pvc", claim] if args.flag("--wait")? == "false" => {
             let ordinal = ordinal_of(cluster, claim.trim_start_matches("data-"))?;
-            cluster.member(ordinal).claim_deleted = true;
+            cluster.member(ordinal).is_claim_deleted = true;
             Ok(())
         }
         ["patch", "mariadbs.k8s.mariadb.com", "db"] => {
             let mut object = json!({"spec": cluster.operator().spec});
             args.patch(&mut object)?;
-            cluster.tell_operator(|spec| *spec = object["spec"].take());
+            cluster.edit_operator_spec(|spec| *spec = object["spec"].take());
             Ok(())
         }
         ["patch", "statefulset" | "sts", "db"] => patch_stateful_set(cluster, args),
@@ -160,20 +161,20 @@ fn change(site: &Site, args: &Arguments) -> Result<(), Defect> {
     })
 }
 
-fn delete_pod(cluster: &mut Cluster, pod: &str) -> Result<(), Defect> {
+fn delete_pod(cluster: &mut SimCluster, pod: &str) -> Result<(), Defect> {
     let ordinal = ordinal_of(cluster, pod)?;
-    if cluster.engine.runs(ordinal) {
+    if cluster.engine.is_running(ordinal) {
         cluster.engine.stop(ordinal);
     }
 
     let member = cluster.member(ordinal);
-    member.pod = Pod::Absent;
-    member.remade += 1;
-    member.has_claim &= !std::mem::take(&mut member.claim_deleted);
+    member.pod = PodState::Absent;
+    member.pod_recreations += 1;
+    member.has_claim &= !std::mem::take(&mut member.is_claim_deleted);
     Ok(())
 }
 
-fn patch_stateful_set(cluster: &mut Cluster, args: &Arguments) -> Result<(), Defect> {
+fn patch_stateful_set(cluster: &mut SimCluster, args: &Arguments) -> Result<(), Defect> {
     let mut object = cluster.stateful_set();
     args.patch(&mut object)?;
 
@@ -181,25 +182,25 @@ fn patch_stateful_set(cluster: &mut Cluster, args: &Arguments) -> Result<(), Def
         let value = object.pointer(path).and_then(Value::as_u64);
         u32::try_from(value.unwrap_or(0)).unwrap()
     };
-    cluster.controller.start = number("/spec/ordinals/start");
+    cluster.controller.first_ordinal = number("/spec/ordinals/start");
     cluster.partition = number("/spec/updateStrategy/rollingUpdate/partition");
     cluster.scale_from_outside(number("/spec/replicas"));
     Ok(())
 }
 
-fn patch_service(cluster: &mut Cluster, name: &str, args: &Arguments) -> Result<(), Defect> {
+fn patch_service(cluster: &mut SimCluster, name: &str, args: &Arguments) -> Result<(), Defect> {
     let mut services = cluster.services().into_iter();
     let service = services.find(|service| service["metadata"]["name"] == name);
     let mut service = service.ok_or_else(|| unusable("there is no such Service"))?;
     args.patch(&mut service)?;
 
     let pod = service["spec"]["selector"]["statefulset.kubernetes.io/pod-name"].as_str();
-    cluster.clients = Some(ordinal_of(cluster, pod.unwrap_or_default())?);
+    cluster.client_service_target = Some(ordinal_of(cluster, pod.unwrap_or_default())?);
     Ok(())
 }
 
 /// The claim template of the world never changes, so this only checks that the command is right.
-fn replace_stateful_set(cluster: &Cluster, args: &Arguments, new: Value) -> Result<(), Defect> {
+fn replace_stateful_set(cluster: &SimCluster, args: &Arguments, new: Value) -> Result<(), Defect> {
     args.flag("--force")?;
     if args.flag("--cascade")? != "orphan" {
         return Err(unusable("it deletes the pods"));
@@ -207,7 +208,7 @@ fn replace_stateful_set(cluster: &Cluster, args: &Arguments, new: Value) -> Resu
 
     let mut expected = cluster.stateful_set();
     let request = &mut expected["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"];
-    request["storage"] = json!(format!("{}Gi", cluster.volumes.size(0).0));
+    request["storage"] = json!(format!("{}Gi", cluster.volumes.size_gi(0).0));
     if new == expected {
         Ok(())
     } else {

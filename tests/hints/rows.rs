@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::support::world::{Cluster, Engine, Sql};
+use crate::support::world::{ClusterEngine, SimCluster, SqlBehavior};
 
 use super::site::Site;
 use super::user::Defect;
@@ -68,9 +68,11 @@ impl Ledger {
     /// The pods cannot be read, or they have rows or a relay log that another pod lacks.
     fn is_true(&self, site: &Site, loss: &Loss) -> bool {
         site.with_cluster(|cluster| {
-            let has_relay_log = |cluster: &mut Cluster, ordinal: u32| {
+            let has_relay_log = |cluster: &mut SimCluster, ordinal: u32| {
                 let channel = &cluster.as_replication().server(ordinal).channel;
-                channel.as_ref().is_some_and(|channel| !channel.sql_running)
+                channel
+                    .as_ref()
+                    .is_some_and(|channel| !channel.is_sql_running)
             };
             if loss.position.contains("..") && has_relay_log(cluster, loss.ordinals[0]) {
                 return true;
@@ -111,7 +113,9 @@ impl Ledger {
     pub fn check_healthy(&self, site: &Site) -> Result<(), Defect> {
         let untrue = |what: &str| Err(Defect::Untrue(format!("Healthy, but {what}")));
         let mut world = site.world.lock();
-        let operation = world.config_maps.kept("kubectl-mariadb.db", "current");
+        let operation = world
+            .config_maps
+            .json_value("kubectl-mariadb.db", "current");
         if !operation.is_null() {
             return untrue("an operation is unfinished");
         }
@@ -126,13 +130,13 @@ impl Ledger {
         }
 
         let serves_clients = match &mut cluster.engine {
-            Engine::Galera(galera) => galera.primaries() == [wanted].into(),
-            Engine::Gtid(replication) => wanted.iter().all(|ordinal| {
+            ClusterEngine::Galera(galera) => galera.primary_components() == [wanted].into(),
+            ClusterEngine::Gtid(replication) => wanted.iter().all(|ordinal| {
                 let server = replication.server(*ordinal);
-                let is_primary = cluster.clients == Some(*ordinal);
+                let is_primary = cluster.client_service_target == Some(*ordinal);
                 let replicates = (server.channel.as_ref())
-                    .is_some_and(|channel| channel.io == "Yes" && channel.sql_running);
-                server.running && server.read_only != is_primary && replicates != is_primary
+                    .is_some_and(|channel| channel.io_state == "Yes" && channel.is_sql_running);
+                server.is_running && server.read_only != is_primary && replicates != is_primary
             }),
         };
         if serves_clients {
@@ -143,8 +147,8 @@ impl Ledger {
     }
 }
 
-fn responds(cluster: &Cluster, ordinal: u32) -> bool {
-    cluster.engine.runs(ordinal) && cluster.members[&ordinal].sql == Sql::Answers
+fn responds(cluster: &SimCluster, ordinal: u32) -> bool {
+    cluster.engine.is_running(ordinal) && cluster.members[&ordinal].sql == SqlBehavior::Responds
 }
 
 /// The ordinals whose volumes have each row.
@@ -156,9 +160,11 @@ fn holders(site: &Site) -> BTreeMap<Row, BTreeSet<u32>> {
         for (ordinal, member) in &cluster.members {
             let rows: Vec<Row> = match &cluster.engine {
                 _ if !member.has_claim || destroyed == Some(*ordinal) => continue,
-                Engine::Galera(galera) => galera.rows(*ordinal).iter().map(|it| (0, *it)).collect(),
-                Engine::Gtid(servers) if !servers.has(*ordinal) => continue,
-                Engine::Gtid(servers) => servers.rows(*ordinal).iter().copied().collect(),
+                ClusterEngine::Galera(galera) => {
+                    galera.rows(*ordinal).iter().map(|it| (0, *it)).collect()
+                }
+                ClusterEngine::Gtid(servers) if !servers.has_server(*ordinal) => continue,
+                ClusterEngine::Gtid(servers) => servers.rows(*ordinal).iter().copied().collect(),
             };
             for row in rows {
                 holders.entry(row).or_default().insert(*ordinal);

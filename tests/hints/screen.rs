@@ -14,7 +14,8 @@ pub fn findings(stdout: &str) -> Vec<PrintedFinding<'_>> {
 
 fn parse_finding(text: &str) -> Option<PrintedFinding<'_>> {
     let mut words = text.split_whitespace();
-    let (severity, code) = (words.next()?, words.next()?);
+    let severity = words.next()?;
+    let code = words.next()?;
     (["error", "warning", "info"].contains(&severity) && code.starts_with("MDB"))
         .then_some(PrintedFinding { code, text })
 }

@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 use kubectl_mariadb::process::{Captured, Pace, Process};
 use serde_json::{Value, json};
 
-use crate::support::program::{QUICK, Run};
-use crate::support::world::{Cluster, Engine, ExecState, Node, Pod, Shared, World};
-use crate::support::{Answer, Request, Server};
+use crate::support::program::{QUICK_PACE, RunOutput};
+use crate::support::world::{
+    ClusterEngine, ExecBehavior, NodeState, PodState, SharedWorld, SimCluster, World,
+};
+use crate::support::{FakeApiServer, FakeResponse, Request};
 
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
@@ -25,7 +27,7 @@ const PACE: Pace = Pace {
     check: Duration::from_millis(10),
     patience: Duration::from_millis(400),
     reform: Duration::from_millis(100),
-    ..QUICK
+    ..QUICK_PACE
 };
 
 /// A command is stalled after this many checks without a change, and [`STALL_TIME`]. The world
@@ -38,7 +40,7 @@ const BACK_OFF_CHECKS: u32 = 15;
 /// Longer than every wait of [`PACE`] after which a command continues by itself.
 const STALL_TIME: Duration = Duration::from_secs(1);
 
-const CONTAINER_CREATING: Pod = Pod::Waiting {
+const CONTAINER_CREATING: PodState = PodState::Waiting {
     reason: "ContainerCreating",
     message: "",
 };
@@ -129,27 +131,28 @@ impl Progress {
 
 /// The cluster `db` in the namespace `shop` of the context `prod`.
 pub struct Site {
-    pub world: Shared,
+    pub world: SharedWorld,
     surroundings: Arc<Mutex<Surroundings>>,
-    server: Server,
+    server: FakeApiServer,
 }
 
 impl Site {
-    pub async fn new(mut cluster: Cluster) -> Self {
+    pub async fn new(mut cluster: SimCluster) -> Self {
         for (ordinal, member) in &mut cluster.members {
             let node = NODES[*ordinal as usize];
             (member.node, member.claim_node) = (node.to_owned(), Some(node));
         }
-        let world = World::with([cluster]);
-        world.lock().nodes.insert("n4".to_owned(), Node::Ready);
+        let world = World::with_clusters([cluster]);
+        world.lock().nodes.insert("n4".to_owned(), NodeState::Ready);
 
         let surroundings = Arc::new(Mutex::new(Surroundings::default()));
-        let server = Server::start({
-            let (world, surroundings) = (world.clone(), Arc::clone(&surroundings));
+        let server = FakeApiServer::start({
+            let world = world.clone();
+            let surroundings = Arc::clone(&surroundings);
             let statements = Mutex::new(0);
             move |request| {
                 let mut surroundings = surroundings.lock().unwrap();
-                let now = world.lock().orders;
+                let now = world.lock().admin_statement_count;
                 let before = std::mem::replace(&mut *statements.lock().unwrap(), now);
                 surroundings.count_progress(request, now - before);
                 surroundings.answer(&world, request)
@@ -166,7 +169,7 @@ impl Site {
         self.surroundings.lock().unwrap()
     }
 
-    pub fn with_cluster<T>(&self, access: impl FnOnce(&mut Cluster) -> T) -> T {
+    pub fn with_cluster<T>(&self, access: impl FnOnce(&mut SimCluster) -> T) -> T {
         access(self.world.lock().cluster("db"))
     }
 
@@ -179,13 +182,13 @@ impl Site {
     pub fn let_time_pass(&self) {
         for _ in 0..12 {
             self.surroundings().react(&mut self.world.lock());
-            self.with_cluster(Cluster::tick);
+            self.with_cluster(SimCluster::tick);
         }
         self.surroundings().react(&mut self.world.lock());
     }
 
     /// Runs `kubectl mariadb` at a terminal, and confirms whatever it asks.
-    pub async fn run_plugin(&self, args: &[String]) -> Run {
+    pub async fn run_plugin(&self, args: &[String]) -> RunOutput {
         self.run_at("2026-01-02T04:00:00Z", args, None).await
     }
 
@@ -202,7 +205,12 @@ impl Site {
         self.surroundings().progress.is_stalled()
     }
 
-    async fn run_at(&self, now: &str, args: &[String], killed_after_changes: Option<usize>) -> Run {
+    async fn run_at(
+        &self,
+        now: &str,
+        args: &[String],
+        killed_after_changes: Option<usize>,
+    ) -> RunOutput {
         self.surroundings().progress = Progress {
             killed_after_changes,
             ..Progress::default()
@@ -222,8 +230,8 @@ impl Site {
         });
 
         let program = tokio::task::spawn_blocking(|| kubectl_mariadb::run(process).code());
-        Run {
-            exit: program.await.unwrap(),
+        RunOutput {
+            exit_code: program.await.unwrap(),
             stdout: output.stdout(),
             stderr: output.stderr(),
         }
@@ -255,7 +263,7 @@ impl Site {
             }
             ObstacleKind::NodeReboots => {
                 let node = NODES[ordinal as usize];
-                world.nodes.insert(node.to_owned(), Node::Ready);
+                world.nodes.insert(node.to_owned(), NodeState::Ready);
                 reach_volume_again(&mut world, ordinal);
             }
             ObstacleKind::NodeDestroyed => {
@@ -265,10 +273,10 @@ impl Site {
                 }
                 // Kubernetes deletes the pod, and the next one waits for the node of its volume.
                 let member = world.cluster("db").member(ordinal);
-                (member.pod, member.exec) = (Pod::Absent, ExecState::Answers);
-                member.remade += 1;
+                (member.pod, member.exec) = (PodState::Absent, ExecBehavior::Responds);
+                member.pod_recreations += 1;
             }
-            ObstacleKind::NetworkPartition => world.cluster("db").as_galera().heal(),
+            ObstacleKind::NetworkPartition => world.cluster("db").as_galera().heal_network(),
             ObstacleKind::ReplicaLag => {
                 let server = world.cluster("db").as_replication().server(ordinal);
                 if let Some(channel) = &mut server.channel {
@@ -286,7 +294,7 @@ impl Surroundings {
             return;
         }
 
-        let is_change = request.method != "GET" && request.query("dryRun").is_none();
+        let is_change = request.method != "GET" && request.query_param("dryRun").is_none();
         progress.changes += new_statements + usize::from(is_change);
         if is_change || new_statements > 0 {
             (progress.idle_checks, progress.idle_since) = (0, None);
@@ -296,9 +304,9 @@ impl Surroundings {
         }
     }
 
-    fn answer(&mut self, world: &Shared, request: &Request) -> Answer {
+    fn answer(&mut self, world: &SharedWorld, request: &Request) -> FakeResponse {
         if self.progress.is_stalled() || self.progress.is_killed() {
-            return Answer::error(401, "Unauthorized");
+            return FakeResponse::error(401, "Unauthorized");
         }
 
         let is_on_failed_node = |pod: &str| {
@@ -306,11 +314,11 @@ impl Surroundings {
             obstacles.any(|obstacle| obstacle.failed_node().is_some() && obstacle.pod() == pod)
         };
         if request.exec_pod().is_some_and(is_on_failed_node) {
-            return Answer::error(500, "error dialing backend: connect: no route to host");
+            return FakeResponse::error(500, "error dialing backend: connect: no route to host");
         }
 
-        let mut answer = world.answer(request);
-        if let Answer::Json(body) = &mut answer {
+        let mut answer = world.respond(request);
+        if let FakeResponse::Json(body) = &mut answer {
             match body.get_mut("items").and_then(Value::as_array_mut) {
                 Some(items) => items.iter_mut().for_each(|item| self.complete(item)),
                 None => self.complete(body),
@@ -345,11 +353,11 @@ impl Surroundings {
         let cluster = world.cluster("db");
         self.apply_obstacles(cluster);
         for (ordinal, member) in &mut cluster.members {
-            if cluster.volumes.size(*ordinal).1 > 1 {
+            if cluster.volumes.size_gi(*ordinal).1 > 1 {
                 member.used_percent = 40;
             }
         }
-        if matches!(cluster.engine, Engine::Gtid(_)) {
+        if matches!(cluster.engine, ClusterEngine::Gtid(_)) {
             reconnect_replicas(cluster);
             self.let_operator_set_roles(cluster);
         } else if cluster.operator.is_some() {
@@ -358,11 +366,11 @@ impl Surroundings {
             let newest = (0..3)
                 .rev()
                 .max_by_key(|ordinal| galera.rows(*ordinal).len());
-            cluster.operator().chooses = newest.unwrap();
+            cluster.operator().bootstrap_choice = newest.unwrap();
         }
     }
 
-    fn apply_obstacles(&mut self, cluster: &mut Cluster) {
+    fn apply_obstacles(&mut self, cluster: &mut SimCluster) {
         if self.progress.idle_checks == BACK_OFF_CHECKS {
             let in_back_off = |it: &&Obstacle| it.kind == ObstacleKind::BackOff;
             for obstacle in self.obstacles.iter().filter(in_back_off) {
@@ -374,10 +382,13 @@ impl Surroundings {
         }
 
         self.obstacles.retain(|obstacle| {
-            let runs = cluster.engine.runs(obstacle.ordinal);
+            let runs = cluster.engine.is_running(obstacle.ordinal);
             match obstacle.kind {
                 ObstacleKind::BackOff => {
-                    matches!(cluster.members[&obstacle.ordinal].pod, Pod::Waiting { .. })
+                    matches!(
+                        cluster.members[&obstacle.ordinal].pod,
+                        PodState::Waiting { .. }
+                    )
                 }
                 ObstacleKind::BadSetting if runs => {
                     // It would never have joined, so its end must not cost the others their quorum.
@@ -391,9 +402,9 @@ impl Surroundings {
     }
 
     /// mariadb-operator points its Service to the primary, and makes it writable after a start.
-    fn let_operator_set_roles(&mut self, cluster: &mut Cluster) {
+    fn let_operator_set_roles(&mut self, cluster: &mut SimCluster) {
         let ordinals = cluster.members.keys().copied();
-        let running = ordinals.filter(|ordinal| cluster.engine.runs(*ordinal));
+        let running = ordinals.filter(|ordinal| cluster.engine.is_running(*ordinal));
         let ran_before = std::mem::replace(&mut self.running, running.collect());
 
         let operator = cluster.operator.as_ref();
@@ -403,7 +414,7 @@ impl Surroundings {
         let primary = operator.status["currentPrimaryPodIndex"].as_u64().unwrap();
         let primary = u32::try_from(primary).unwrap();
 
-        cluster.clients = Some(primary);
+        cluster.client_service_target = Some(primary);
         if self.running.contains(&primary) && !ran_before.contains(&primary) {
             cluster.as_replication().server(primary).read_only = false;
         }
@@ -411,12 +422,15 @@ impl Surroundings {
 }
 
 /// The operator's liveness probe restarts a Galera member outside of the primary component.
-fn fail_liveness_probes(cluster: &mut Cluster) {
-    let Engine::Galera(galera) = &mut cluster.engine else {
+fn fail_liveness_probes(cluster: &mut SimCluster) {
+    let ClusterEngine::Galera(galera) = &mut cluster.engine else {
         return;
     };
     for ordinal in 0..3 {
-        if galera.runs(ordinal) && !galera.serves(ordinal) && !galera.primaries().is_empty() {
+        if galera.is_running(ordinal)
+            && !galera.is_serving(ordinal)
+            && !galera.primary_components().is_empty()
+        {
             galera.kill(&[ordinal]);
             galera.start(ordinal);
         }
@@ -424,28 +438,28 @@ fn fail_liveness_probes(cluster: &mut Cluster) {
 }
 
 /// IO threads lose a source that is down, and connect again when it is back.
-fn reconnect_replicas(cluster: &mut Cluster) {
+fn reconnect_replicas(cluster: &mut SimCluster) {
     let ordinals: Vec<u32> = cluster.members.keys().copied().collect();
     let replication = cluster.as_replication();
 
     for ordinal in ordinals {
-        if !replication.has(ordinal) {
+        if !replication.has_server(ordinal) {
             continue;
         }
         let Some(channel) = replication.server(ordinal).channel.clone() else {
             continue;
         };
 
-        let can_connect = replication.runs(ordinal) && replication.runs(channel.source);
-        if channel.io == "Connecting" && can_connect && channel.sql_running {
-            replication.order(ordinal, "START SLAVE", |_| None);
+        let can_connect = replication.is_running(ordinal) && replication.is_running(channel.source);
+        if channel.io_state == "Connecting" && can_connect && channel.is_sql_running {
+            replication.execute_admin_statement(ordinal, "START SLAVE", |_| None);
             continue;
         }
         let channel = replication.server(ordinal).channel.as_mut().unwrap();
-        if channel.io == "Connecting" && can_connect && !channel.refused {
-            (channel.io, channel.io_error) = ("Yes", None);
-        } else if channel.io == "Yes" && !can_connect {
-            channel.io = "Connecting";
+        if channel.io_state == "Connecting" && can_connect && !channel.is_login_refused {
+            (channel.io_state, channel.io_error) = ("Yes", None);
+        } else if channel.io_state == "Yes" && !can_connect {
+            channel.io_state = "Connecting";
             channel.io_error = Some((2003, "Can't connect to server"));
             channel.lag_seconds = None;
         }
@@ -453,14 +467,14 @@ fn reconnect_replicas(cluster: &mut Cluster) {
 }
 
 fn reach_volume_again(world: &mut World, ordinal: u32) {
-    world.helpers.unreadable.remove(&ordinal);
+    world.helpers.unreadable_volumes.remove(&ordinal);
     let cluster = world.cluster("db");
-    cluster.controller.no_room = None;
+    cluster.controller.unschedulable_ordinal = None;
     restart_container(cluster, ordinal);
 }
 
-fn restart_container(cluster: &mut Cluster, ordinal: u32) {
-    if !cluster.engine.runs(ordinal) && cluster.member(ordinal).pod != Pod::Absent {
+fn restart_container(cluster: &mut SimCluster, ordinal: u32) {
+    if !cluster.engine.is_running(ordinal) && cluster.member(ordinal).pod != PodState::Absent {
         cluster.member(ordinal).pod = CONTAINER_CREATING;
     }
 }

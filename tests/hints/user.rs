@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::support::program::Run;
-use crate::support::world::Engine;
+use crate::support::program::RunOutput;
+use crate::support::world::ClusterEngine;
 
 use super::rows::{Ledger, Row};
 use super::shell::{self, Invocation};
@@ -205,7 +205,7 @@ impl User {
 
         let mut commands = screen::listed_commands(&run.stdout);
         commands.extend(screen::hinted_command(&run.stderr));
-        Ok(match run.exit {
+        Ok(match run.exit_code {
             2 => return Err(Defect::Unusable(run.stderr)),
             0 | 3 | 5 if only_reads && commands.is_empty() => Next::Continue { has_changed: false },
             0 if commands.is_empty() && args[0] == "sql" => Next::Continue { has_changed: true },
@@ -225,13 +225,13 @@ impl User {
     fn begin_operation(&mut self, args: &[&str]) -> Result<(), Defect> {
         let loss = args.iter().find_map(|arg| arg.strip_prefix(ACCEPT_LOSS));
         let primary = self.site.with_cluster(|cluster| {
-            let Engine::Gtid(replication) = &mut cluster.engine else {
+            let ClusterEngine::Gtid(replication) = &mut cluster.engine else {
                 return None;
             };
-            let selected = cluster.clients?;
+            let selected = cluster.client_service_target?;
             let server = replication.server(selected);
-            let is_primary = server.running && !server.read_only && server.channel.is_none();
-            is_primary.then(|| cluster.pod(selected))
+            let is_primary = server.is_running && !server.read_only && server.channel.is_none();
+            is_primary.then(|| cluster.pod_name(selected))
         });
 
         if loss.is_some() && args[0] == "rebuild" && primary.as_deref() == Some(args[1]) {
@@ -240,7 +240,7 @@ impl User {
         self.ledger.accept(&self.site, loss)
     }
 
-    async fn run_plugin(&mut self, invocation: &Invocation) -> Result<Run, Defect> {
+    async fn run_plugin(&mut self, invocation: &Invocation) -> Result<RunOutput, Defect> {
         // The program shares the working directory of the tests, so paths are made absolute.
         let in_folder = |word: &String| match word.strip_suffix(".sql") {
             Some(_) => self.site.folder().join(word).display().to_string(),
@@ -251,7 +251,7 @@ impl User {
         remove_saved_transactions(&run.stdout);
 
         let output = format!("{}{}", run.stderr, run.stdout);
-        writeln!(self.transcript, "{output}[exit {}]", run.exit).unwrap();
+        writeln!(self.transcript, "{output}[exit {}]", run.exit_code).unwrap();
         let listed = screen::listed_commands(&output);
         for line in screen::quoted_commands(&output).chain(listed.iter().map(String::as_str)) {
             parse_printed(line)?;

@@ -1,12 +1,12 @@
-//! The plugin dies at any point or loses any response, or the API server is unavailable for a while: the operation can be resumed
-//! or aborted, and the cluster is whole in the end.
+//! The plugin dies at any point or loses any response, or the API server is unavailable for a
+//! while: the operation can be resumed or aborted, and the cluster is whole in the end.
 //!
-//! Which requests are cut points: [`crate::support::cuts`].
+//! Which requests are cut points: [`crate::support::interruptions`].
 
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 
 /// An operation to interrupt.
 #[derive(Clone, Copy)]
@@ -29,13 +29,13 @@ const STARTS: Play = Play {
 };
 
 impl Play {
-    async fn world(self) -> Shared {
+    async fn world(self) -> SharedWorld {
         if self.args == START {
             return stopped(self.ordered, self.deletes).await;
         }
         let mut cluster = cluster(self.ordered);
         cluster.controller.deletes_claims = self.deletes;
-        World::with([cluster])
+        World::with_clusters([cluster])
     }
 
     fn whole(self) -> Standing {
@@ -66,7 +66,8 @@ impl Play {
         fates.count()
     }
 
-    /// Gives one of its requests this fate, then resumes or aborts what is unfinished. Returns whether the set is as before.
+    /// Gives one of its requests this fate, then resumes or aborts what is unfinished. Returns
+    /// whether the set is as before.
     async fn cut(self, of: Of, number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
         let cut = format!(
             "{:?}, request {number} of {of:?} {fate:?}, then {way:?}",
@@ -88,7 +89,7 @@ impl Play {
             return stands == self.before();
         }
         let run = run_quickly(&server, way).await;
-        let back = way == ABORT && run.exit == 0;
+        let back = way == ABORT && run.exit_code == 0;
         if back {
             assert_eq!(
                 standing(&world),
@@ -105,7 +106,7 @@ impl Play {
         } else {
             if way == ABORT {
                 assert!(
-                    run.exit == 5 && run.stdout.contains("MDB718"),
+                    run.exit_code == 5 && run.stdout.contains("MDB718"),
                     "{cut}\n{}{}",
                     run.stdout,
                     run.stderr
@@ -113,7 +114,7 @@ impl Play {
                 played(&server, RESUME, 0).await;
             } else {
                 assert_eq!(
-                    run.exit, 0,
+                    run.exit_code, 0,
                     "{cut}\n{}{}{}",
                     first.stderr, run.stdout, run.stderr
                 );
@@ -121,13 +122,13 @@ impl Play {
             assert_eq!(standing(&world), self.after(), "{cut}");
         }
         assert!(
-            !unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(),
+            !unfinished(&world) && world.lock().cluster("db").bootstrap_pod().is_none(),
             "{cut}: something is left"
         );
         let record = world
             .lock()
             .config_maps
-            .kept("kubectl-mariadb.db", "stopped");
+            .json_value("kubectl-mariadb.db", "stopped");
         assert_eq!(
             record["last"].is_null(),
             standing(&world) == self.whole(),
@@ -136,15 +137,16 @@ impl Play {
         back
     }
 
-    /// Interrupts it at each of its [`points`]; returns how often the set was as before, and how often not.
+    /// Interrupts it at each of its [`interruption_points`]; returns how often the set was as
+    /// before, and how often not.
     async fn cut_at(self, of: Of, fate: Fate, way: &'static [&'static str]) -> (usize, usize) {
         let all = self.count(of).await;
         assert!(all > 12, "begin and act, step by step: {all} of {of:?}");
-        let numbers = points(all);
+        let numbers = interruption_points(all);
         let cuts = numbers.len();
         let back: Vec<bool> = stream::iter(numbers)
             .map(|number| self.cut(of, number, fate, way))
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect()
             .await;
         let back = back.into_iter().filter(|back| *back).count();
@@ -153,10 +155,12 @@ impl Play {
 }
 
 /// The state files of all members.
-fn files(world: &Shared) -> Vec<String> {
+fn files(world: &SharedWorld) -> Vec<String> {
     let mut world = world.lock();
     let galera = world.cluster("db").as_galera();
-    (0..3).map(|ordinal| galera.grastate(ordinal)).collect()
+    (0..3)
+        .map(|ordinal| galera.grastate_file(ordinal))
+        .collect()
 }
 
 #[tokio::test]

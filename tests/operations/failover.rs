@@ -3,12 +3,12 @@
 use super::primary_move::{second_leads, stands};
 use super::upgrade::one_line;
 use super::*;
-use crate::support::world::{ExecState, Node, Pod, Sql};
+use crate::support::world::{ExecBehavior, NodeState, PodState, SqlBehavior};
 
 const FAILOVER: &[&str] = &["failover", "db", "-y", "--timeout", "20s"];
 
 /// The primary, db-1, is crash-looping.
-fn crashed() -> Shared {
+fn crashed() -> SharedWorld {
     let world = second_leads(true);
     world.lock().cluster("db").crash_loop(1);
     world
@@ -19,7 +19,7 @@ async fn the_replica_that_has_received_most_takes_over_with_the_clients() {
     let world = crashed();
     let server = serve(&world, &Fates::default()).await;
     let dry = played(&server, &["failover", "db", "--dry-run=server"], 0).await;
-    insta::assert_snapshot!("failover_dry_run", dry.text(&server));
+    insta::assert_snapshot!("failover_dry_run", dry.snapshot_text(&server));
     let run = played(&server, FAILOVER, 0).await;
     let now = stands(&world);
     assert_eq!(
@@ -36,11 +36,12 @@ async fn the_replica_that_has_received_most_takes_over_with_the_clients() {
     );
 }
 
-/// A server that hangs may continue at any moment: its pod is deleted first, and the new one becomes a replica.
+/// A server that hangs may continue at any moment: its pod is deleted first, and the new one
+/// becomes a replica.
 #[tokio::test]
 async fn a_primary_that_hangs_is_fenced_and_comes_back_as_a_replica() {
     let world = second_leads(true);
-    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
+    world.lock().cluster("db").member(1).sql = SqlBehavior::Unresponsive;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
     assert!(
@@ -59,10 +60,10 @@ async fn a_primary_that_hangs_is_fenced_and_comes_back_as_a_replica() {
 /// Two servers: once one is promoted, no other server knows the replication account.
 #[tokio::test]
 async fn of_two_servers_the_old_primary_comes_back_as_a_replica_too() {
-    let world = World::with([Cluster::replication("shop", "db", 2)
-        .controlled(true)
-        .led_by(1)]);
-    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 2)
+        .with_controller(true)
+        .with_primary(1)]);
+    world.lock().cluster("db").member(1).sql = SqlBehavior::Unresponsive;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
     assert_eq!(
@@ -74,13 +75,13 @@ async fn of_two_servers_the_old_primary_comes_back_as_a_replica_too() {
     );
 }
 
-fn source_of(world: &Shared, ordinal: u32) -> Option<u32> {
+fn source_of(world: &SharedWorld, ordinal: u32) -> Option<u32> {
     let mut world = world.lock();
     let server = world.cluster("db").as_replication().server(ordinal);
     server
         .channel
         .as_ref()
-        .filter(|channel| channel.io == "Yes" && channel.sql_running)
+        .filter(|channel| channel.io_state == "Yes" && channel.is_sql_running)
         .map(|channel| channel.source)
 }
 
@@ -91,7 +92,7 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
         let world = crashed();
         // Two of them accept writes for a while.
         let shared = world.clone();
-        let server = Server::start(move |request| shared.answer(request)).await;
+        let server = FakeApiServer::start(move |request| shared.respond(request)).await;
         let run = played(&server, FAILOVER, 0).await;
         assert!(
             one_line(&run.stdout).contains("`kubectl mariadb switchover db --to db-0`"),
@@ -101,10 +102,10 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
         {
             let mut world = world.lock();
             let cluster = world.cluster("db");
-            cluster.member(1).pod = Pod::Running { ready: true };
+            cluster.member(1).pod = PodState::Running { ready: true };
             let replication = cluster.as_replication();
             let old = replication.server(1);
-            (old.running, old.read_only) = (true, false);
+            (old.is_running, old.read_only) = (true, false);
             replication.write(0, 5);
             if own > 0 {
                 replication.write(1, own);
@@ -138,7 +139,8 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
     }
 }
 
-/// What the new primary has received is applied before it is promoted, also where the old one has to be fenced first.
+/// What the new primary has received is applied before it is promoted, also where the old one has
+/// to be fenced first.
 #[tokio::test]
 async fn nothing_that_was_received_is_lost() {
     let world = second_leads(true);
@@ -148,9 +150,9 @@ async fn nothing_that_was_received_is_lost() {
         let replication = cluster.as_replication();
         [0, 2]
             .into_iter()
-            .for_each(|ordinal| replication.stop_thread(ordinal));
+            .for_each(|ordinal| replication.stop_sql_thread(ordinal));
         replication.write(1, 5);
-        cluster.member(1).sql = Sql::Unresponsive;
+        cluster.member(1).sql = SqlBehavior::Unresponsive;
     }
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
@@ -166,13 +168,14 @@ async fn nothing_that_was_received_is_lost() {
     );
 }
 
-/// An overloaded primary does not respond to the plugin, but commits until it is killed. Only db-2 receives that.
+/// An overloaded primary does not respond to the plugin, but commits until it is killed. Only db-2
+/// receives that.
 #[tokio::test]
 async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
     let world = second_leads(true);
-    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
+    world.lock().cluster("db").member(1).sql = SqlBehavior::Unresponsive;
     let shared = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         let is_fence = request.method == "DELETE" && unfinished(&shared);
         if is_fence {
             let mut world = shared.lock();
@@ -183,18 +186,18 @@ async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
                 .channel
                 .as_mut()
                 .unwrap()
-                .io = "Connecting";
+                .io_state = "Connecting";
             cluster.as_replication().write(1, 5);
             cluster.crash_loop(1);
-            return Answer::error(404, "pods \"db-1\" not found");
+            return FakeResponse::error(404, "pods \"db-1\" not found");
         }
         let is_awaited = request.path.contains("/pods/db-1")
             && !request.path.contains("/exec")
             && request.method == "GET";
         if is_awaited {
-            Answer::error(404, "pods \"db-1\" not found")
+            FakeResponse::error(404, "pods \"db-1\" not found")
         } else {
-            shared.answer(request)
+            shared.respond(request)
         }
     })
     .await;
@@ -218,8 +221,10 @@ async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
 
 #[tokio::test]
 async fn errant_transactions_are_saved_completely_or_not_at_all() {
-    let (world, folder) = (crate::permissions::diverged(), tempfile::tempdir().unwrap());
-    let (server, file) = (world.serve().await, folder.path().join("errant.sql"));
+    let world = crate::permissions::diverged();
+    let folder = tempfile::tempdir().unwrap();
+    let server = world.serve().await;
+    let file = folder.path().join("errant.sql");
     let save = async |pod, exit| {
         played(
             &server,
@@ -231,7 +236,8 @@ async fn errant_transactions_are_saved_completely_or_not_at_all() {
     assert!(one_line(&save("db-1", 0).await.stdout).contains("no file was created"));
     save("db-0", 5).await;
     save("db-7", 1).await;
-    world.lock().cluster("db").databases.fate = crate::support::world::dumps::Fate::Fails;
+    world.lock().cluster("db").databases.next_dump_outcome =
+        crate::support::world::dumps::DumpOutcome::Fails;
     assert!(one_line(&save("db-2", 1).await.stderr).contains("does not contain"));
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
     assert!(
@@ -252,21 +258,21 @@ async fn nothing_is_promoted_beside_a_primary_that_may_run_or_without_knowing_wh
     let node_down = second_leads(true);
     {
         let mut world = node_down.lock();
-        world.nodes.insert("n2".to_owned(), Node::NotReady);
-        world.cluster("db").member(1).exec = ExecState::Hangs;
+        world.nodes.insert("n2".to_owned(), NodeState::NotReady);
+        world.cluster("db").member(1).exec = ExecBehavior::Hangs;
     }
     // Its pod was deleted by force: the node of its server is no longer known.
     let forced = second_leads(true);
     {
         let mut world = forced.lock();
-        world.nodes.insert("n3".to_owned(), Node::NotReady);
+        world.nodes.insert("n3".to_owned(), NodeState::NotReady);
         let cluster = world.cluster("db");
         cluster.engine.kill(1);
-        cluster.member(1).pod = Pod::Pending("0/3 nodes are available");
+        cluster.member(1).pod = PodState::Pending("0/3 nodes are available");
         cluster.member(2).node = "n1".to_owned();
     }
     let silent = crashed();
-    silent.lock().cluster("db").member(2).exec = ExecState::Hangs;
+    silent.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;
     for (world, code, why) in [
         (healthy, "MDB797", "kubectl mariadb switchover db"),
         (
@@ -289,7 +295,7 @@ async fn nothing_is_promoted_beside_a_primary_that_may_run_or_without_knowing_wh
             "{}",
             run.stdout
         );
-        assert!(!unfinished(&world) && world.lock().orders == 0);
+        assert!(!unfinished(&world) && world.lock().admin_statement_count == 0);
         if code == "MDB799" {
             let accepted = [
                 FAILOVER,
@@ -297,20 +303,20 @@ async fn nothing_is_promoted_beside_a_primary_that_may_run_or_without_knowing_wh
             ]
             .concat();
             played(&server, &accepted, 0).await;
-            assert_eq!(world.lock().cluster("db").clients, Some(0));
+            assert_eq!(world.lock().cluster("db").client_service_target, Some(0));
         }
     }
 }
 
 /// The old primary is down, and no replica has applied its last transactions.
-fn with_backlog() -> Shared {
+fn with_backlog() -> SharedWorld {
     let world = second_leads(true);
     [0, 2].into_iter().for_each(|ordinal| {
         world
             .lock()
             .cluster("db")
             .as_replication()
-            .stop_thread(ordinal);
+            .stop_sql_thread(ordinal);
     });
     world.lock().cluster("db").as_replication().write(1, 5);
     world.lock().cluster("db").crash_loop(1);
@@ -321,16 +327,16 @@ fn with_backlog() -> Shared {
 async fn after_any_statement_it_can_be_resumed_without_loss() {
     let whole = with_backlog();
     played(&whole.serve().await, FAILOVER, 0).await;
-    let all = whole.lock().orders;
+    let all = whole.lock().admin_statement_count;
     let cut = async |number: usize| {
         let world = with_backlog();
-        world.lock().breaks_after = Some(number);
+        world.lock().break_after_statement = Some(number);
         let shared = world.clone();
-        let dying = Server::start(move |request| {
-            if shared.lock().orders >= number {
-                Answer::error(401, "Unauthorized")
+        let dying = FakeApiServer::start(move |request| {
+            if shared.lock().admin_statement_count >= number {
+                FakeResponse::error(401, "Unauthorized")
             } else {
-                shared.answer(request)
+                shared.respond(request)
             }
         });
         run_quickly(&dying.await, FAILOVER).await;
@@ -354,12 +360,12 @@ async fn after_any_statement_it_can_be_resumed_without_loss() {
 async fn a_loss_that_appears_in_the_middle_is_accepted_by_a_new_failover() {
     let world = crashed();
     let shared = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         if unfinished(&shared) {
             shared.lock().cluster("db").member(2).sql =
-                Sql::Refuses("ERROR 2002 (HY000): Can't connect to local server");
+                SqlBehavior::Refuses("ERROR 2002 (HY000): Can't connect to local server");
         }
-        shared.answer(request)
+        shared.respond(request)
     })
     .await;
     played(&server, &["failover", "db", "-y", "--timeout", "5s"], 6).await;
@@ -370,5 +376,5 @@ async fn a_loss_that_appears_in_the_middle_is_accepted_by_a_new_failover() {
         0,
     )
     .await;
-    assert_eq!(world.lock().cluster("db").clients, Some(0));
+    assert_eq!(world.lock().cluster("db").client_service_target, Some(0));
 }

@@ -1,5 +1,5 @@
-//! A server that does not stop within the grace period of its pod is killed: the operation reports this before it stops another
-//! one.
+//! A server that does not stop within the grace period of its pod is killed: the operation reports
+//! this before it stops another one.
 
 use super::*;
 
@@ -8,24 +8,24 @@ const UPGRADE: &[&str] = &["upgrade", "db", "--image", NEWER, "-y"];
 const RESTART: &[&str] = &["restart", "db", "-y"];
 
 /// Servers that exceed the grace period, of a Galera cluster or of replication.
-fn slow(galera: bool, ordinals: &[u32]) -> Shared {
+fn slow(galera: bool, ordinals: &[u32]) -> SharedWorld {
     let mut cluster = if galera {
         cluster(false)
     } else {
-        Cluster::replication("shop", "db", 3).controlled(true)
+        SimCluster::replication("shop", "db", 3).with_controller(true)
     };
-    cluster.rolling.outstay.extend(ordinals);
-    World::with([cluster])
+    cluster.rollout.slow_shutdowns.extend(ordinals);
+    World::with_clusters([cluster])
 }
 
-async fn serve(world: &Shared) -> Server {
+async fn serve(world: &SharedWorld) -> FakeApiServer {
     let world = world.clone();
-    Server::start(move |request| world.answer(request)).await
+    FakeApiServer::start(move |request| world.respond(request)).await
 }
 
 /// How often each pod was recreated.
-fn remade(world: &Shared) -> [u32; 3] {
-    [0, 1, 2].map(|ordinal| world.lock().cluster("db").member(ordinal).remade)
+fn remade(world: &SharedWorld) -> [u32; 3] {
+    [0, 1, 2].map(|ordinal| world.lock().cluster("db").member(ordinal).pod_recreations)
 }
 
 fn one_line(text: &str) -> String {

@@ -1,14 +1,15 @@
-//! Every operation on sets as people really write them, judged by what must hold on any cluster: a refusal comes before anything is
-//! changed, a success keeps the data and the set as it was, and an unfinished operation can be continued or undone.
+//! Every operation on sets as people really write them, judged by what must hold on any cluster: a
+//! refusal comes before anything is changed, a success keeps the data and the set as it was, and an
+//! unfinished operation can be continued or undone.
 
-use bed::testing::shape::Kind;
-use bed::testing::shape::mix::Program;
+use bed::testing::shape::ClusterKind;
+use bed::testing::shape::mix::StartCommand;
 use futures::stream::{self, StreamExt as _};
 use serde_json::{Value, json};
 
 use super::upgrade::NEWER;
 use super::*;
-use crate::support::cuts::{AT_ONCE, is_exhaustive};
+use crate::support::interruptions::{CONCURRENT_RUNS, is_exhaustive};
 
 const COMMANDS: [&[&str]; 6] = [
     &["restart", "db"],
@@ -34,7 +35,9 @@ async fn no_habit_costs_data_or_leaves_a_lock() {
         let ended = tokio::time::timeout(Duration::from_secs(40), judge(number, args)).await;
         ended.unwrap_or_else(|_| Err(format!("{number} {args:?}: no end in sight")))
     };
-    let wrong = stream::iter(cases).map(judged).buffer_unordered(AT_ONCE);
+    let wrong = stream::iter(cases)
+        .map(judged)
+        .buffer_unordered(CONCURRENT_RUNS);
     let wrong: Vec<String> = wrong
         .filter_map(|wrong| async { wrong.err() })
         .collect()
@@ -43,28 +46,30 @@ async fn no_habit_costs_data_or_leaves_a_lock() {
 }
 
 async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
-    let cluster = Cluster::with_habits(number);
+    let cluster = SimCluster::with_habits(number);
     let habits = cluster.habits.as_ref().unwrap();
-    let (mix, kind, members) = (habits.mix, habits.kind, cluster.replicas);
+    let mix = habits.mix;
+    let kind = habits.kind;
+    let members = cluster.replicas;
     let command = if args[0] == "galera" {
         "recover"
     } else {
         args[0]
     };
-    if (command == "recover" && kind != Kind::Galera) || (args.contains(&"-1") && members == 1) {
+    if (command == "recover" && kind != ClusterKind::Galera)
+        || (args.contains(&"-1") && members == 1)
+    {
         return Ok(());
     }
-    let world = World::with([cluster]);
-    if mix.program == Program::OwnDefaults {
+    let world = World::with_clusters([cluster]);
+    if mix.program == StartCommand::DefaultsFile {
         world.lock().helpers.trial_log =
             Some("[Note] Starting MariaDB 11.8.6-MariaDB as process 1\n");
     }
     let before = form(&world);
-    let (more, fewer, as_many) = (
-        (members + 1).to_string(),
-        (members - 1).to_string(),
-        members.to_string(),
-    );
+    let more = (members + 1).to_string();
+    let fewer = (members - 1).to_string();
+    let as_many = members.to_string();
     let mut words: Vec<&str> = args.to_vec();
     for word in &mut words {
         *word = match *word {
@@ -82,7 +87,7 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     words.extend([
         "-y",
         "--timeout",
-        if mix.program == Program::Deaf {
+        if mix.program == StartCommand::IgnoresSignals {
             "5s"
         } else {
             "60s"
@@ -93,19 +98,19 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     let fault = |what: &str| {
         Err(format!(
             "{number} ({kind:?} of {members}: {mix})\n{words:?}: {what}: exit {}\n{}{}",
-            run.exit, run.stdout, run.stderr
+            run.exit_code, run.stdout, run.stderr
         ))
     };
     let after = form(&world);
     if unfinished(&world) {
-        if mix.program != Program::Deaf {
+        if mix.program != StartCommand::IgnoresSignals {
             return fault("it did not come to an end");
         }
         let mut said = String::new();
         for way in [ABORT, RESUME] {
             let way = run_quickly(&server, &[way, &["--timeout", "5s"]].concat()).await;
             said += &format!("{}{}", way.stdout, way.stderr);
-            if way.exit == 0 {
+            if way.exit_code == 0 {
                 break;
             }
         }
@@ -114,17 +119,17 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
         }
         return Ok(());
     }
-    if run.exit == 5 {
+    if run.exit_code == 5 {
         return match () {
             () if !mix.may_refuse(kind, members, command) => fault("an ordinary set is refused"),
             () if after != stopped => fault("it was refused, and something has changed"),
             () => Ok(()),
         };
     }
-    if run.exit != 0 {
+    if run.exit_code != 0 {
         return fault("it failed");
     }
-    if command == "stop" && run_quickly(&server, START).await.exit != 0 {
+    if command == "stop" && run_quickly(&server, START).await.exit_code != 0 {
         return fault("it does not start again");
     }
     let mut world = world.lock();
@@ -132,12 +137,12 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     if cluster
         .members
         .values()
-        .any(|member| member.claims_remade > 0)
+        .any(|member| member.claim_recreations > 0)
     {
         return fault("data is lost");
     }
-    let runs = (0..cluster.replicas).all(|ordinal| cluster.engine.runs(ordinal));
-    if !runs || cluster.bootstrap_node().is_some() {
+    let runs = (0..cluster.replicas).all(|ordinal| cluster.engine.is_running(ordinal));
+    if !runs || cluster.bootstrap_pod().is_some() {
         return fault("not every server runs as before");
     }
     if spec(cluster) == before.spec {
@@ -147,7 +152,7 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     }
 }
 
-fn form(world: &Shared) -> Form {
+fn form(world: &SharedWorld) -> Form {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     Form {
@@ -155,13 +160,13 @@ fn form(world: &Shared) -> Form {
         remade: cluster
             .members
             .values()
-            .map(|member| member.remade)
+            .map(|member| member.pod_recreations)
             .collect(),
     }
 }
 
 /// Without what the commands are asked to change.
-fn spec(cluster: &Cluster) -> Value {
+fn spec(cluster: &SimCluster) -> Value {
     let mut spec = cluster.stateful_set()["spec"].clone();
     spec["replicas"] = json!(null);
     spec["updateStrategy"] = json!(null);
@@ -177,12 +182,16 @@ fn spec(cluster: &Cluster) -> Value {
 }
 
 /// Scaled to 0 by hand: no record says which member stopped last.
-fn scaled_to_zero(world: &Shared) {
+fn scaled_to_zero(world: &SharedWorld) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     cluster.scale_from_outside(0);
     for _ in 0..200 {
         cluster.tick();
     }
-    assert!((0..10).all(|ordinal| !cluster.members.contains_key(&ordinal) || !cluster.engine.runs(ordinal)), "a server is left");
+    assert!(
+        (0..10).all(|ordinal| !cluster.members.contains_key(&ordinal)
+            || !cluster.engine.is_running(ordinal)),
+        "a server is left"
+    );
 }

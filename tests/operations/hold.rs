@@ -1,15 +1,15 @@
-//! `--hold-traffic`: one member is bootstrapped and gets no client connections, and the others wait until the operation is
-//! resumed.
+//! `--hold-traffic`: one member is bootstrapped and gets no client connections, and the others wait
+//! until the operation is resumed.
 
 use super::recover::{RECOVER, outage};
 use super::*;
-use crate::support::cuts::points;
+use crate::support::interruptions::interruption_points;
 
 const HOLD: &[&str] = &["galera", "recover", "db", "-y", "--hold-traffic"];
 /// Replicas and start of the set while the bootstrap node runs alone.
 const ALONE: (u32, u32) = (0, 1);
 
-fn on_hold(world: &Shared, told: &str) {
+fn on_hold(world: &SharedWorld, told: &str) {
     let (replicas, start, _, primaries) = standing(world);
     assert_eq!(
         ((replicas, start), primaries),
@@ -19,7 +19,7 @@ fn on_hold(world: &Shared, told: &str) {
     let bootstrap_node = world
         .lock()
         .cluster("db")
-        .bootstrap_node()
+        .bootstrap_pod()
         .expect("a bootstrap node");
     assert_eq!(
         bootstrap_node["status"]["conditions"][0]["status"], "False",
@@ -32,7 +32,10 @@ async fn the_bootstrap_node_is_alone_and_not_ready_until_the_operation_is_resume
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, HOLD, 0).await;
-    insta::assert_snapshot!("recover_on_hold", without_waits(&run.text(&server)));
+    insta::assert_snapshot!(
+        "recover_on_hold",
+        without_waits(&run.snapshot_text(&server))
+    );
     on_hold(&world, &run.stderr);
     let refused = played(&server, RECOVER, 5).await;
     assert!(refused.stdout.contains("MDB701"), "{}", refused.stdout);
@@ -42,13 +45,14 @@ async fn the_bootstrap_node_is_alone_and_not_ready_until_the_operation_is_resume
     let resumed = played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), runs(false), "{}", resumed.stderr);
     assert!(
-        !unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(),
+        !unfinished(&world) && world.lock().cluster("db").bootstrap_pod().is_none(),
         "{}",
         resumed.stderr
     );
 }
 
-/// The plugin dies after each change in turn: no other member joins before the operation has paused once.
+/// The plugin dies after each change in turn: no other member joins before the operation has paused
+/// once.
 #[tokio::test]
 async fn a_resume_after_a_death_pauses_as_well() {
     let all = {
@@ -56,7 +60,7 @@ async fn a_resume_after_a_death_pauses_as_well() {
         played(&serve(&outage(false), &fates).await, HOLD, 0).await;
         fates.count()
     };
-    for number in points(all) {
+    for number in interruption_points(all) {
         let world = outage(false);
         let died = run_quickly(
             &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
@@ -70,11 +74,11 @@ async fn a_resume_after_a_death_pauses_as_well() {
             "dies at change {number}\n{}{}\n{}{}",
             died.stdout, died.stderr, run.stdout, run.stderr
         );
-        assert_eq!(run.exit, 0, "{told}");
+        assert_eq!(run.exit_code, 0, "{told}");
         // The last change records the pause: a resume after it does not pause again.
         if standing(&world) != runs(false) {
             on_hold(&world, &told);
-            assert_eq!(played(&server, RESUME, 0).await.exit, 0);
+            assert_eq!(played(&server, RESUME, 0).await.exit_code, 0);
         } else {
             assert!(number + 1 >= all, "it did not pause: {told}");
         }

@@ -7,15 +7,15 @@ const CAUSE: &str =
     "init container wait-for-member ended with exit code 2; its log: no member is Ready";
 
 /// All members were killed, and `most_advanced` has five transactions more than the others.
-fn outage(members: u32, most_advanced: u32, init_fails_as: &[&'static str]) -> Shared {
-    let mut cluster = Cluster::galera("shop", "db", members).controlled(true);
+fn outage(members: u32, most_advanced: u32, init_fails_as: &[&'static str]) -> SharedWorld {
+    let mut cluster = SimCluster::galera("shop", "db", members).with_controller(true);
     for ordinal in (0..members).filter(|ordinal| *ordinal != most_advanced) {
-        cluster.as_galera().behind(ordinal, 5);
+        cluster.as_galera().fall_behind(ordinal, 5);
     }
     cluster.as_galera().kill(&Vec::from_iter(0..members));
     (0..members).for_each(|ordinal| cluster.crash_loop(ordinal));
-    cluster.init_fails_as = init_fails_as.to_vec();
-    World::with([cluster])
+    cluster.failing_init_hosts = init_fails_as.to_vec();
+    World::with_clusters([cluster])
 }
 
 fn unwrapped(text: &str) -> String {
@@ -45,14 +45,14 @@ async fn the_elected_member_is_bootstrapped_under_the_host_name_of_the_first() {
 async fn a_bootstrap_pod_whose_init_container_fails_is_replaced() {
     let world = outage(3, 2, &[]);
     let failing = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         if request.method == "POST"
             && request.path.ends_with("/pods")
-            && request.query("dryRun").is_none()
+            && request.query_param("dryRun").is_none()
         {
-            failing.lock().cluster("db").init_fails_as = vec!["db-1", "db-2"];
+            failing.lock().cluster("db").failing_init_hosts = vec!["db-1", "db-2"];
         }
-        failing.answer(request)
+        failing.respond(request)
     })
     .await;
 
@@ -76,7 +76,7 @@ async fn of_two_members_the_refusal_comes_before_the_bootstrap() {
         refused.contains("MDB820") && refused.contains(CAUSE),
         "{refused}"
     );
-    assert!(world.lock().cluster("db").bootstrap_node().is_none());
+    assert!(world.lock().cluster("db").bootstrap_pod().is_none());
 
     let give_up = played(
         &server,
@@ -90,7 +90,7 @@ async fn of_two_members_the_refusal_comes_before_the_bootstrap() {
         give_up.stdout
     );
 
-    world.lock().cluster("db").init_fails_as.clear();
+    world.lock().cluster("db").failing_init_hosts.clear();
     played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), (2, 0, false, vec![vec![0, 1]]));
 }
@@ -100,7 +100,7 @@ async fn an_init_container_that_always_fails_is_named_at_once() {
     let all = ["db-0", "db-1", "db-2"];
     let crashed = outage(3, 0, &all);
     let stopped = stopped(true, false).await;
-    stopped.lock().cluster("db").init_fails_as = all.to_vec();
+    stopped.lock().cluster("db").failing_init_hosts = all.to_vec();
 
     for (world, command, code) in [(crashed, RECOVER, "MDB723"), (stopped, START, "MDB820")] {
         let server = serve(&world, &Fates::default()).await;

@@ -1,22 +1,23 @@
-//! Volumes that earlier replicas have left: they are reused, replaced by a new copy of the data, or kept.
+//! Volumes that earlier replicas have left: they are reused, replaced by a new copy of the data, or
+//! kept.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 
 const IN: &[&str] = &["scale", "db", "--replicas", "3", "-y"];
 const REUSE: &[&str] = &["scale", "db", "--replicas", "5", "-y", "--reuse-pvcs"];
 const PRUNE: &[&str] = &["scale", "db", "--replicas", "5", "-y", "--prune-pvcs"];
 
 /// Three of five servers run, and something was written since the others left.
-async fn scaled_in() -> Shared {
-    let mut cluster = Cluster::replication("shop", "db", 5).controlled(true);
+async fn scaled_in() -> SharedWorld {
+    let mut cluster = SimCluster::replication("shop", "db", 5).with_controller(true);
     for ordinal in 0..5 {
         cluster.volumes.sizes.insert(ordinal, (2, 2));
     }
-    cluster.controller.prunes = true;
-    let world = World::with([cluster]);
+    cluster.controller.allows_claim_deletion = true;
+    let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
     played(&server, IN, 0).await;
     world.lock().cluster("db").as_replication().write(0, 6);
@@ -24,16 +25,16 @@ async fn scaled_in() -> Shared {
 }
 
 /// How many servers run and follow, and how often the PVCs of db-3 and db-4 were recreated.
-fn stands(world: &Shared) -> (u32, u32) {
+fn stands(world: &SharedWorld) -> (u32, u32) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     let remade = (3..5)
-        .map(|ordinal| cluster.members[&ordinal].claims_remade)
+        .map(|ordinal| cluster.members[&ordinal].claim_recreations)
         .sum();
     let engine = cluster.as_replication();
     let has = engine.variables(0)["gtid_binlog_pos"].clone();
     let in_step = |ordinal: &u32| {
-        engine.runs(*ordinal) && engine.variables(*ordinal)["gtid_slave_pos"] == has
+        engine.is_running(*ordinal) && engine.variables(*ordinal)["gtid_slave_pos"] == has
     };
     let follow = (1..5).filter(in_step).count();
     (1 + u32::try_from(follow).unwrap(), remade)
@@ -45,24 +46,24 @@ async fn replicas_continue_on_their_volumes_or_get_a_new_copy_of_the_data() {
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "left_in_the_way",
-        played(&server, &REUSE[..5], 5).await.text(&server)
+        played(&server, &REUSE[..5], 5).await.snapshot_text(&server)
     );
     let run = played(&server, REUSE, 0).await;
-    insta::assert_snapshot!("left_reused", without_waits(&run.text(&server)));
+    insta::assert_snapshot!("left_reused", without_waits(&run.snapshot_text(&server)));
     assert_eq!(stands(&world), (5, 0), "{}", run.stderr);
     let world = scaled_in().await;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, PRUNE, 0).await;
-    insta::assert_snapshot!("left_pruned", without_waits(&run.text(&server)));
+    insta::assert_snapshot!("left_pruned", without_waits(&run.snapshot_text(&server)));
     assert_eq!(stands(&world), (5, 2), "{}", run.stderr);
-    assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
+    assert!(!unfinished(&world) && world.lock().helpers.job_names().is_empty());
 }
 
 #[tokio::test]
 async fn what_no_other_server_has_and_what_is_not_known_stays() {
-    let killed: fn(&mut Cluster) = |cluster| cluster.member(4).killed = true;
-    let own: fn(&mut Cluster) = |cluster| cluster.as_replication().write(4, 2);
-    let primary: fn(&mut Cluster) = |cluster| cluster.as_replication().server(4).channel = None;
+    let killed: fn(&mut SimCluster) = |cluster| cluster.member(4).was_killed = true;
+    let own: fn(&mut SimCluster) = |cluster| cluster.as_replication().write(4, 2);
+    let primary: fn(&mut SimCluster) = |cluster| cluster.as_replication().server(4).channel = None;
     for (spoil, way, says) in [
         (killed, REUSE, "its contents are unknown"),
         (killed, PRUNE, "its contents are unknown"),
@@ -101,8 +102,8 @@ async fn what_no_other_server_has_and_what_is_not_known_stays() {
 
 #[tokio::test]
 async fn what_is_accepted_by_name_is_deleted_and_no_other_loss() {
-    let killed: fn(&mut Cluster) = |cluster| cluster.member(4).killed = true;
-    let own: fn(&mut Cluster) = |cluster| cluster.as_replication().write(4, 2);
+    let killed: fn(&mut SimCluster) = |cluster| cluster.member(4).was_killed = true;
+    let own: fn(&mut SimCluster) = |cluster| cluster.as_replication().write(4, 2);
     for spoil in [killed, own] {
         let world = scaled_in().await;
         spoil(world.lock().cluster("db"));
@@ -131,7 +132,8 @@ async fn what_is_accepted_by_name_is_deleted_and_no_other_loss() {
     }
 }
 
-/// The only server that is left follows no other; the volumes of its old replicas say how they replicated.
+/// The only server that is left follows no other; the volumes of its old replicas say how they
+/// replicated.
 #[tokio::test]
 async fn from_one_server_on_the_old_replicas_come_back() {
     let world = scaled_in().await;
@@ -154,7 +156,8 @@ async fn from_one_server_on_the_old_replicas_come_back() {
     assert!(!unfinished(&world));
 }
 
-/// The plugin dies after each change in turn: the operation can be resumed, and aborted as long as nothing was deleted.
+/// The plugin dies after each change in turn: the operation can be resumed, and aborted as long as
+/// nothing was deleted.
 #[tokio::test]
 async fn after_a_death_it_can_be_resumed_or_aborted() {
     for args in [REUSE, PRUNE] {
@@ -171,7 +174,7 @@ async fn after_a_death_it_can_be_resumed_or_aborted() {
             )
             .await;
             let server = serve(&world, &Fates::default()).await;
-            let told = |run: &Run| {
+            let told = |run: &RunOutput| {
                 format!(
                     "{args:?} dies at change {number}, then {way:?}\n{}\n{}{}",
                     died.stderr, run.stdout, run.stderr
@@ -186,26 +189,31 @@ async fn after_a_death_it_can_be_resumed_or_aborted() {
                 return;
             }
             let run = run_quickly(&server, way).await;
-            if run.exit == 5 && way == ABORT && args == PRUNE {
+            if run.exit_code == 5 && way == ABORT && args == PRUNE {
                 assert!(run.stdout.contains("MDB718"), "{}", told(&run));
                 let run = run_quickly(&server, RESUME).await;
-                assert_eq!((run.exit, stands(&world)), (0, (5, 2)), "{}", told(&run));
+                assert_eq!(
+                    (run.exit_code, stands(&world)),
+                    (0, (5, 2)),
+                    "{}",
+                    told(&run)
+                );
                 return;
             }
             let expected = if way == ABORT { 3 } else { 5 };
             assert_eq!(
-                (run.exit, stands(&world).0, unfinished(&world)),
+                (run.exit_code, stands(&world).0, unfinished(&world)),
                 (0, expected, false),
                 "{}",
                 told(&run)
             );
         };
-        let ways = points(all)
+        let ways = interruption_points(all)
             .into_iter()
             .flat_map(|number| [(number, RESUME), (number, ABORT)]);
         stream::iter(ways)
             .map(cut)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect::<Vec<()>>()
             .await;
     }

@@ -3,13 +3,13 @@
 use super::primary_move::{second_leads, stands, with};
 use super::upgrade::{OLD, one_line};
 use super::*;
-use crate::support::world::Pod;
+use crate::support::world::PodState;
 
 const REBUILD: &[&str] = &["rebuild", "db-2", "-y", "--timeout", "60s"];
 
 /// db-0 was promoted in place of db-1, and has accepted writes since. db-2 had stopped at an error
 /// and still names db-1 as its source.
-async fn failed_over(is_ordered: bool) -> (Shared, Server) {
+async fn failed_over(is_ordered: bool) -> (SharedWorld, FakeApiServer) {
     let world = second_leads(is_ordered);
     {
         let mut world = world.lock();
@@ -21,7 +21,7 @@ async fn failed_over(is_ordered: bool) -> (Shared, Server) {
 
     // Unlike `serve`, this allows two writable servers.
     let shared = world.clone();
-    let server = Server::start(move |request| shared.answer(request)).await;
+    let server = FakeApiServer::start(move |request| shared.respond(request)).await;
     let run = played(&server, &["failover", "db", "-y"], 0).await;
     assert!(
         one_line(&run.stdout).contains("`kubectl mariadb rebuild db-2"),
@@ -33,15 +33,15 @@ async fn failed_over(is_ordered: bool) -> (Shared, Server) {
     (world, server)
 }
 
-fn bring_back_writable(world: &Shared) {
+fn bring_back_writable(world: &SharedWorld) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    cluster.member(1).pod = Pod::Running { ready: true };
+    cluster.member(1).pod = PodState::Running { ready: true };
     let old_primary = cluster.as_replication().server(1);
-    (old_primary.running, old_primary.read_only) = (true, false);
+    (old_primary.is_running, old_primary.read_only) = (true, false);
 }
 
-async fn assert_refused(server: &Server, args: &[&str], expected: &str) {
+async fn assert_refused(server: &FakeApiServer, args: &[&str], expected: &str) {
     let run = played(server, args, 5).await;
     assert!(
         one_line(&run.stdout).contains(expected),
@@ -50,7 +50,7 @@ async fn assert_refused(server: &Server, args: &[&str], expected: &str) {
     );
 }
 
-fn assert_all_have_the_new_rows(world: &Shared) {
+fn assert_all_have_the_new_rows(world: &SharedWorld) {
     assert_eq!(stands(world).sources, with(OLD, 0).sources);
     let mut world = world.lock();
     let replication = world.cluster("db").as_replication();
@@ -67,7 +67,7 @@ fn assert_all_have_the_new_rows(world: &Shared) {
 async fn the_rebuild_that_the_failover_prints_copies_the_new_primary() {
     let (world, server) = failed_over(false).await;
     played(&server, REBUILD, 0).await;
-    assert_eq!(world.lock().cluster("db").seeding.given[&2], 0);
+    assert_eq!(world.lock().cluster("db").seeding.donor_by_ordinal[&2], 0);
     assert_eq!(stands(&world).sources[2], "db-0");
 }
 
@@ -105,7 +105,7 @@ async fn the_promoted_server_stays_the_primary_when_the_old_one_returns_writable
 async fn nothing_is_changed_while_the_service_and_the_journal_disagree() {
     let (world, server) = failed_over(true).await;
     bring_back_writable(&world);
-    world.lock().cluster("db").clients = Some(1);
+    world.lock().cluster("db").client_service_target = Some(1);
 
     let status = played(&server, &["status", "db"], 3).await;
     let first_hint = status.stdout.lines().find(|line| line.contains('→'));
@@ -127,7 +127,7 @@ async fn nothing_is_changed_while_the_service_and_the_journal_disagree() {
     assert_refused(&server, &stale, "db-0 has every transaction of db-1").await;
 
     // The error that stopped db-2 is corrected, so that it can be attached as well.
-    world.lock().cluster("db").as_replication().follow(2, 1);
+    world.lock().cluster("db").as_replication().set_source(2, 1);
     played(&server, &["switchover", "db", "--to", "db-0", "-y"], 0).await;
     assert_eq!(stands(&world), with(OLD, 0));
     assert_all_have_the_new_rows(&world);
@@ -137,7 +137,7 @@ async fn nothing_is_changed_while_the_service_and_the_journal_disagree() {
 async fn a_rebuild_stops_if_its_server_becomes_writable_during_the_copy() {
     let world = second_leads(true);
     let shared = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         if !shared.lock().helpers.created.is_empty() {
             shared
                 .lock()
@@ -146,11 +146,11 @@ async fn a_rebuild_stops_if_its_server_becomes_writable_during_the_copy() {
                 .server(2)
                 .read_only = false;
         }
-        shared.answer(request)
+        shared.respond(request)
     })
     .await;
 
     assert_refused(&server, &["rebuild", "db-2", "-y"], "MDB811").await;
     assert!(unfinished(&world));
-    assert_eq!(world.lock().cluster("db").member(2).remade, 0);
+    assert_eq!(world.lock().cluster("db").member(2).pod_recreations, 0);
 }

@@ -1,38 +1,40 @@
-//! `scale` of a replicating cluster of mariadb-operator: `replicas` of its object changes by one at a time, only while the
-//! operator can scale safely, and no change is left that could take effect later.
+//! `scale` of a replicating cluster of mariadb-operator: `replicas` of its object changes by one at
+//! a time, only while the operator can scale safely, and no change is left that could take effect
+//! later.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
-use crate::support::world::scaling::Scaling;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
+use crate::support::world::scaling::ScaleOutPhase;
 
 const TO_5: &[&str] = &["scale", "db", "--replicas", "5", "-y"];
 const TO_4: &[&str] = &["scale", "db", "--replicas", "4", "-y"];
 const TO_3: &[&str] = &["scale", "db", "--replicas", "3", "-y"];
 const TO_2: &[&str] = &["scale", "db", "--replicas", "2", "-y"];
 
-fn replicating(replicas: u32) -> Cluster {
-    Cluster::replication("shop", "db", replicas)
-        .controlled(false)
-        .seeding()
+fn replicating(replicas: u32) -> SimCluster {
+    SimCluster::replication("shop", "db", replicas)
+        .with_controller(false)
+        .with_seeding_operator()
 }
 
-/// `replicas` of the operator's object, the number of pods, and the read-only pods that follow db-0.
-fn stands(world: &Shared) -> (u32, u32, Vec<u32>) {
+/// `replicas` of the operator's object, the number of pods, and the read-only pods that follow
+/// db-0.
+fn stands(world: &SharedWorld) -> (u32, u32, Vec<u32>) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     let told = u32::try_from(cluster.operator().spec["replicas"].as_u64().unwrap()).unwrap();
-    let running = |(ordinal, member): (&u32, &crate::support::world::Member)| {
-        matches!(member.pod, Pod::Running { .. }).then_some(*ordinal)
+    let running = |(ordinal, member): (&u32, &crate::support::world::SimMember)| {
+        matches!(member.pod, PodState::Running { .. }).then_some(*ordinal)
     };
     let running: Vec<u32> = cluster.members.iter().filter_map(running).collect();
     let replicas = cluster.replicas;
     let replication = cluster.as_replication();
     let follows = |ordinal: &u32| {
         let server = replication.server(*ordinal);
-        server.running
+        server.is_running
             && server.read_only
             && server
                 .channel
@@ -51,17 +53,19 @@ fn of(replicas: u32) -> (u32, u32, Vec<u32>) {
 }
 
 /// No backup is left, and the operator has nothing to do.
-fn at_rest(world: &Shared) -> bool {
+fn at_rest(world: &SharedWorld) -> bool {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    let claims = cluster.volumes.others.is_empty();
+    let claims = cluster.volumes.other_claims.is_empty();
     let operator = cluster.operator();
-    claims && operator.physical_backups.is_empty() && operator.scaling == Scaling::Rests
+    claims
+        && operator.physical_backups.is_empty()
+        && operator.scale_out_phase == ScaleOutPhase::Idle
 }
 
 #[tokio::test]
 async fn replicas_come_and_go_one_at_a_time_through_the_object() {
-    let world = World::with([replicating(3)]);
+    let world = World::with_clusters([replicating(3)]);
     let server = serve(&world, &Fates::default()).await;
     let planned = played(
         &server,
@@ -69,7 +73,7 @@ async fn replicas_come_and_go_one_at_a_time_through_the_object() {
         0,
     )
     .await;
-    insta::assert_snapshot!("operated_dry_run", planned.text(&server));
+    insta::assert_snapshot!("operated_dry_run", planned.snapshot_text(&server));
     let out = played(&server, TO_5, 0).await;
     assert_eq!(stands(&world), of(5), "{}", out.stderr);
     assert!(
@@ -78,9 +82,9 @@ async fn replicas_come_and_go_one_at_a_time_through_the_object() {
         "{}",
         out.stderr
     );
-    insta::assert_snapshot!("operated_out", without_waits(&out.text(&server)));
+    insta::assert_snapshot!("operated_out", without_waits(&out.snapshot_text(&server)));
     let back = played(&server, TO_3, 0).await;
-    insta::assert_snapshot!("operated_in", without_waits(&back.text(&server)));
+    insta::assert_snapshot!("operated_in", without_waits(&back.snapshot_text(&server)));
     assert_eq!(stands(&world), of(3));
     assert!(at_rest(&world) && !unfinished(&world));
     assert!(
@@ -92,40 +96,41 @@ async fn replicas_come_and_go_one_at_a_time_through_the_object() {
     // Their volumes are in the way of the operator.
     insta::assert_snapshot!(
         "operated_stale",
-        played(&server, TO_4, 5).await.text(&server)
+        played(&server, TO_4, 5).await.snapshot_text(&server)
     );
-    world.lock().cluster("db").controller.prunes = true;
+    world.lock().cluster("db").controller.allows_claim_deletion = true;
     (3..5).for_each(|ordinal| world.lock().cluster("db").member(ordinal).has_claim = false);
     played(&server, TO_4, 0).await;
     assert_eq!(stands(&world), of(4));
 }
 
 /// The expected code, the command, and the state before it.
-type Change = (&'static str, &'static [&'static str], fn(&mut Cluster));
+type Change = (&'static str, &'static [&'static str], fn(&mut SimCluster));
 
 #[tokio::test]
 async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
     let changes: [Change; 7] = [
         ("MDB776", TO_4, |cluster| {
-            cluster.tell_operator(|spec| drop(spec["replication"]["replica"].take()));
+            cluster.edit_operator_spec(|spec| drop(spec["replication"]["replica"].take()));
         }),
         ("MDB774", TO_4, |cluster| {
-            cluster.tell_operator(|spec| spec["suspend"] = true.into());
+            cluster.edit_operator_spec(|spec| spec["suspend"] = true.into());
         }),
         ("MDB774", TO_2, |cluster| {
             cluster
                 .operator()
-                .condition("Updated", "False", "Updating", "Updating");
+                .set_condition("Updated", "False", "Updating", "Updating");
         }),
         ("MDB774", TO_4, |cluster| {
-            cluster.member(2).pod = Pod::Waiting {
+            cluster.member(2).pod = PodState::Waiting {
                 reason: "CrashLoopBackOff",
                 message: "",
             }
         }),
         ("MDB745", &["scale", "db", "--replicas", "1", "-y"], |_| {}),
         ("MDB754", TO_2, |cluster| {
-            cluster.tell_operator(|spec| spec["replication"]["primary"]["podIndex"] = 2.into());
+            cluster
+                .edit_operator_spec(|spec| spec["replication"]["primary"]["podIndex"] = 2.into());
         }),
         (
             "MDB747",
@@ -144,10 +149,11 @@ async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
     for (code, args, change) in changes {
         let mut cluster = replicating(3);
         change(&mut cluster);
-        let world = World::with([cluster]);
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let run = run_quickly(&server, args).await;
-        let (exit, told) = (run.exit, run.stdout.contains(code));
+        let exit = run.exit_code;
+        let told = run.stdout.contains(code);
         // A pod that cannot be queried is a missing fact, not a refusal.
         assert!(
             exit == 5 && told || code == "MDB774" && exit == 4,
@@ -162,11 +168,14 @@ async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
 
 #[tokio::test]
 async fn a_backup_that_fails_cancels_it_and_can_be_tried_again() {
-    let world = World::with([replicating(3)]);
+    let world = World::with_clusters([replicating(3)]);
     world.lock().cluster("db").operator().backup_fails = true;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_4, 5).await;
-    insta::assert_snapshot!("operated_failed", without_waits(&run.text(&server)));
+    insta::assert_snapshot!(
+        "operated_failed",
+        without_waits(&run.snapshot_text(&server))
+    );
     assert_eq!(stands(&world), of(3));
     assert!(unfinished(&world));
     world.lock().cluster("db").operator().backup_fails = false;
@@ -174,7 +183,7 @@ async fn a_backup_that_fails_cancels_it_and_can_be_tried_again() {
     assert_eq!(stands(&world), of(4));
     assert!(at_rest(&world) && !unfinished(&world));
 
-    let world = World::with([replicating(3)]);
+    let world = World::with_clusters([replicating(3)]);
     world.lock().cluster("db").operator().backup_fails = true;
     let server = serve(&world, &Fates::default()).await;
     played(&server, TO_4, 5).await;
@@ -190,14 +199,14 @@ async fn a_backup_that_fails_cancels_it_and_can_be_tried_again() {
 /// If something changes in between, the operator would scale the set without a copy of the data.
 #[tokio::test]
 async fn a_change_in_between_cancels_it() {
-    let world = World::with([replicating(3)]);
+    let world = World::with_clusters([replicating(3)]);
     let between = world.clone();
-    let server = Server::start(move |request| {
-        let answer = between.answer(request);
+    let server = FakeApiServer::start(move |request| {
+        let answer = between.respond(request);
         let mut world = between.lock();
         let operator = world.cluster("db").operator();
-        if operator.scaling == Scaling::BacksUp {
-            operator.condition("Updated", "False", "Updating", "Updating");
+        if operator.scale_out_phase == ScaleOutPhase::BackingUp {
+            operator.set_condition("Updated", "False", "Updating", "Updating");
         }
         drop(world);
         answer
@@ -214,8 +223,8 @@ async fn a_change_in_between_cancels_it() {
 
 #[tokio::test]
 async fn what_is_given_up_is_not_left_to_happen_later() {
-    let world = World::with([replicating(3)]);
-    world.lock().cluster("db").controller.no_room = Some(3);
+    let world = World::with_clusters([replicating(3)]);
+    world.lock().cluster("db").controller.unschedulable_ordinal = Some(3);
     let server = serve(&world, &Fates::default()).await;
     let late = played(&server, &[TO_4, &["--timeout", "8s"]].concat(), 6).await;
     let words = late.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -229,8 +238,8 @@ async fn what_is_given_up_is_not_left_to_happen_later() {
     );
     assert_eq!(stands(&world), of(3));
 
-    let world = World::with([replicating(3)]);
-    world.lock().cluster("db").operator().acts = false;
+    let world = World::with_clusters([replicating(3)]);
+    world.lock().cluster("db").operator().is_active = false;
     let server = serve(&world, &Fates::default()).await;
     played(&server, &[TO_4, &["--timeout", "1s"]].concat(), 6).await;
     assert_eq!(
@@ -242,14 +251,14 @@ async fn what_is_given_up_is_not_left_to_happen_later() {
 
 #[tokio::test]
 async fn a_scale_in_that_is_aborted_ends_where_it_is() {
-    let world = World::with([replicating(5)]);
+    let world = World::with_clusters([replicating(5)]);
     let fates = Fates::new(Of::Changes, None);
     let server = serve(&world, &fates).await;
     played(&server, TO_3, 0).await;
     let all = fates.count();
     let mut ends = Vec::new();
     for number in 1..=all {
-        let world = World::with([replicating(5)]);
+        let world = World::with_clusters([replicating(5)]);
         let server = serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
         run_quickly(&server, TO_3).await;
         let server = serve(&world, &Fates::default()).await;
@@ -288,7 +297,7 @@ async fn cut(
     way: &'static [&'static str],
 ) {
     let cut = format!("{args:?}, change {number} {fate:?}, then {way:?}");
-    let world = World::with([replicating(before)]);
+    let world = World::with_clusters([replicating(before)]);
     let server = serve(&world, &Fates::new(Of::Changes, Some((number, fate)))).await;
     let first = run_quickly(&server, args).await;
     drop(server);
@@ -297,14 +306,14 @@ async fn cut(
     if unfinished(&world) {
         // A wait without an end fails here, and the output says for what.
         let run = run_quickly(&server, &[way, &["--timeout", "120s"]].concat()).await;
-        back = way == ABORT && run.exit == 0;
+        back = way == ABORT && run.exit_code == 0;
         if way == RESUME && run.stdout.contains("MDB777") {
             // The volume of a cancelled replica keeps the operator from adding another one there.
-            assert!(first.exit != 0, "{cut}");
+            assert!(first.exit_code != 0, "{cut}");
             return;
         }
         assert_eq!(
-            run.exit, 0,
+            run.exit_code, 0,
             "{cut}\n{}{}{}",
             first.stderr, run.stdout, run.stderr
         );
@@ -312,7 +321,7 @@ async fn cut(
     let wanted = if back { before } else { after };
     let stands = stands(&world);
     assert!(
-        stands == of(wanted) || stands == of(before) && first.exit != 0,
+        stands == of(wanted) || stands == of(before) && first.exit_code != 0,
         "{cut}: {stands:?}"
     );
     assert!(
@@ -323,16 +332,16 @@ async fn cut(
 
 async fn cut_everywhere(fate: Fate, way: &'static [&'static str]) {
     let fates = Fates::new(Of::Changes, None);
-    let world = World::with([replicating(3)]);
+    let world = World::with_clusters([replicating(3)]);
     let server = serve(&world, &fates).await;
     played(&server, TO_5, 0).await;
     let all = fates.count();
     assert!(all > 6, "{all}");
-    let cuts = points(all)
+    let cuts = interruption_points(all)
         .into_iter()
         .map(|number| cut(TO_5, 3, 5, number, fate, way));
     stream::iter(cuts)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect::<Vec<()>>()
         .await;
 }

@@ -1,35 +1,37 @@
-//! Clusters of mariadb-operator: whether the plugin or the operator acts, and the operator's object in the end.
+//! Clusters of mariadb-operator: whether the plugin or the operator acts, and the operator's object
+//! in the end.
 
 use futures::stream::{self, StreamExt as _};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 
 const RECOVER: &[&str] = &["galera", "recover", "db", "-y"];
 const FORCE: &str = "forceClusterBootstrapInPod";
 
-fn operated() -> Cluster {
-    let mut cluster = cluster(false).operated();
-    cluster.as_galera().behind(2, 3);
+fn operated() -> SimCluster {
+    let mut cluster = cluster(false).with_active_operator();
+    cluster.as_galera().fall_behind(2, 3);
     cluster
 }
 
 /// All were killed at one moment, db-2 some transactions behind.
-fn outage(cluster: impl FnOnce(&mut Cluster)) -> Shared {
+fn outage(cluster: impl FnOnce(&mut SimCluster)) -> SharedWorld {
     let mut all = operated();
     all.as_galera().kill(&[0, 1, 2]);
     (0..3).for_each(|ordinal| all.crash_loop(ordinal));
     cluster(&mut all);
-    World::with([all])
+    World::with_clusters([all])
 }
 
-fn forced(cluster: &mut Cluster) {
-    cluster.tell_operator(|spec| spec["galera"]["recovery"][FORCE] = json!("db-2"));
+fn forced(cluster: &mut SimCluster) {
+    cluster.edit_operator_spec(|spec| spec["galera"]["recovery"][FORCE] = json!("db-2"));
 }
 
-/// The fields that the plugin sets in the operator's object: none of its values may be left in the end.
-fn steering(world: &Shared) -> (Value, Value, Value) {
+/// The fields that the plugin sets in the operator's object: none of its values may be left in the
+/// end.
+fn steering(world: &SharedWorld) -> (Value, Value, Value) {
     let mut world = world.lock();
     let spec = &world.cluster("db").operator().spec;
     (
@@ -67,12 +69,15 @@ async fn an_operator_that_would_lose_rows_is_suspended_until_the_cluster_is_whol
         run.stderr
     );
     assert!(
-        world.lock().cluster("db").bootstrap_node().is_none(),
+        world.lock().cluster("db").bootstrap_pod().is_none(),
         "no bootstrap pod of ours"
     );
-    let grastate = world.lock().cluster("db").as_galera().grastate(0);
+    let grastate = world.lock().cluster("db").as_galera().grastate_file(0);
     assert!(grastate.contains("safe_to_bootstrap: 0"), "{grastate}");
-    insta::assert_snapshot!("operator_recovered", without_waits(&run.text(&server)));
+    insta::assert_snapshot!(
+        "operator_recovered",
+        without_waits(&run.snapshot_text(&server))
+    );
 }
 
 #[tokio::test]
@@ -80,7 +85,7 @@ async fn an_operator_that_chooses_right_is_left_to_it() {
     let world = outage(|_| ());
     (0..3).for_each(|ordinal| {
         world.lock().cluster("db").member(ordinal).pod =
-            crate::support::world::Pod::Running { ready: false }
+            crate::support::world::PodState::Running { ready: false }
     });
     (0..3).for_each(|ordinal| world.lock().cluster("db").as_galera().start(ordinal));
     let server = serve(&world, &Fates::default()).await;
@@ -96,7 +101,7 @@ async fn an_operator_that_chooses_right_is_left_to_it() {
 
 #[tokio::test]
 async fn an_operator_that_was_suspended_before_is_so_afterwards() {
-    let world = outage(|cluster| cluster.tell_operator(|spec| spec["suspend"] = json!(true)));
+    let world = outage(|cluster| cluster.edit_operator_spec(|spec| spec["suspend"] = json!(true)));
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
     assert_eq!(
@@ -111,7 +116,7 @@ async fn an_operator_that_was_suspended_before_is_so_afterwards() {
 #[tokio::test]
 async fn an_operator_without_recovery_recovers_this_once() {
     let world = outage(|cluster| {
-        cluster.tell_operator(|spec| spec["galera"]["recovery"]["enabled"] = json!(false));
+        cluster.edit_operator_spec(|spec| spec["galera"]["recovery"]["enabled"] = json!(false));
     });
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
@@ -126,7 +131,7 @@ async fn an_operator_without_recovery_recovers_this_once() {
 
 #[tokio::test]
 async fn a_cluster_stops_and_starts_with_the_operator_suspended() {
-    let world = World::with([cluster(false).operated()]);
+    let world = World::with_clusters([cluster(false).with_active_operator()]);
     let server = serve(&world, &Fates::default()).await;
     let stopped = played(&server, STOP, 0).await;
     assert_eq!(
@@ -159,7 +164,7 @@ async fn a_cluster_stops_and_starts_with_the_operator_suspended() {
 
 #[tokio::test]
 async fn a_stop_that_is_aborted_resumes_the_operator() {
-    let world = World::with([cluster(false).operated()]);
+    let world = World::with_clusters([cluster(false).with_active_operator()]);
     let server = serve(&world, &Fates::new(Of::Changes, Some((6, Fate::Dies)))).await;
     run_quickly(&server, STOP).await;
     assert!(unfinished(&world) && steering(&world).0 == true);
@@ -175,20 +180,23 @@ async fn a_stop_that_is_aborted_resumes_the_operator() {
 
 #[tokio::test]
 async fn the_operator_is_suspended_and_works_again_and_what_is_in_the_way_is_said() {
-    let world = World::with([cluster(false).operated()]);
+    let world = World::with_clusters([cluster(false).with_active_operator()]);
     let server = serve(&world, &Fates::default()).await;
     let suspended = played(&server, &["suspend", "db", "-y"], 0).await;
-    insta::assert_snapshot!("suspended", without_waits(&suspended.text(&server)));
+    insta::assert_snapshot!(
+        "suspended",
+        without_waits(&suspended.snapshot_text(&server))
+    );
     forced(world.lock().cluster("db"));
     let refused = played(&server, &["unsuspend", "db", "-y"], 5).await;
-    insta::assert_snapshot!("unsuspend_refused", refused.text(&server));
+    insta::assert_snapshot!("unsuspend_refused", refused.snapshot_text(&server));
     world
         .lock()
         .cluster("db")
-        .tell_operator(|spec| spec["galera"]["recovery"][FORCE] = Value::Null);
+        .edit_operator_spec(|spec| spec["galera"]["recovery"][FORCE] = Value::Null);
     played(&server, &["unsuspend", "db", "-y"], 0).await;
     assert_eq!(steering(&world), free());
-    let plain = World::with([cluster(false)]);
+    let plain = World::with_clusters([cluster(false)]);
     let server = serve(&plain, &Fates::default()).await;
     assert!(
         played(&server, &["suspend", "db", "-y"], 5)
@@ -218,7 +226,7 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
             died.stdout, died.stderr, resumed.stdout, resumed.stderr
         );
         assert_eq!(
-            (resumed.exit, standing(&world), steering(&world)),
+            (resumed.exit_code, standing(&world), steering(&world)),
             (0, runs(false), free()),
             "{told}"
         );
@@ -232,18 +240,19 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
             "{told}"
         );
     };
-    stream::iter(points(all))
+    stream::iter(interruption_points(all))
         .map(cut)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect::<()>()
         .await;
 }
 
 /// Serves an outage whose members form a primary component again when the operator is suspended.
-async fn serve_returning(world: &Shared, after_return: fn(&mut Cluster)) -> Server {
-    let (world, has_returned) = (world.clone(), Mutex::new(false));
-    Server::start(move |request| {
-        let answer = world.answer(request);
+async fn serve_returning(world: &SharedWorld, after_return: fn(&mut SimCluster)) -> FakeApiServer {
+    let world = world.clone();
+    let has_returned = Mutex::new(false);
+    FakeApiServer::start(move |request| {
+        let answer = world.respond(request);
         let mut has_returned = has_returned.lock().unwrap();
         if !*has_returned && steering(&world).0 == true {
             *has_returned = true;
@@ -252,7 +261,7 @@ async fn serve_returning(world: &Shared, after_return: fn(&mut Cluster)) -> Serv
             cluster.as_galera().mark_safe(0);
             cluster.as_galera().bootstrap(0, true);
             cluster.scale(3);
-            cluster.member(0).pod = crate::support::world::Pod::Running { ready: true };
+            cluster.member(0).pod = crate::support::world::PodState::Running { ready: true };
             after_return(cluster);
         }
         answer
@@ -262,8 +271,8 @@ async fn serve_returning(world: &Shared, after_return: fn(&mut Cluster)) -> Serv
 
 #[tokio::test]
 async fn a_recovery_with_nothing_left_to_do_resumes_the_operator_and_ends() {
-    let all_joined: fn(&mut Cluster) = |_| ();
-    let two_have_left: fn(&mut Cluster) = |cluster| {
+    let all_joined: fn(&mut SimCluster) = |_| ();
+    let two_have_left: fn(&mut SimCluster) = |cluster| {
         cluster.as_galera().disconnect(2);
         cluster.as_galera().disconnect(1);
     };
@@ -296,7 +305,7 @@ async fn a_recovery_with_nothing_left_to_do_resumes_the_operator_and_ends() {
 
 #[tokio::test]
 async fn a_stop_that_is_refused_after_the_suspension_resumes_the_operator() {
-    let world = World::with([cluster(false).operated()]);
+    let world = World::with_clusters([cluster(false).with_active_operator()]);
     world.lock().helpers.trial_log = Some("[Note] Starting MariaDB 11.8.9-MariaDB as process 1\n");
     let server = serve(&world, &Fates::default()).await;
 

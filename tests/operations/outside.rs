@@ -2,18 +2,18 @@
 
 use super::recover::RECOVER;
 use super::*;
-use crate::support::world::Pod;
+use crate::support::world::PodState;
 
 const RECOVER_FROM_ZERO: &[&str] = &["galera", "recover", "db", "-y", "--replicas", "2"];
 
-fn with_address(name: &str, replicas: u32, hosts: &str) -> Cluster {
-    let mut cluster = Cluster::galera("shop", name, replicas).controlled(true);
+fn with_address(name: &str, replicas: u32, hosts: &str) -> SimCluster {
+    let mut cluster = SimCluster::galera("shop", name, replicas).with_controller(true);
     cluster.args = vec![format!("--wsrep-cluster-address=gcomm://{hosts}")];
     cluster
 }
 
 /// db-1 and then db-0 were shut down while another member stayed Primary.
-fn left_gracefully(hosts: &str) -> Cluster {
+fn left_gracefully(hosts: &str) -> SimCluster {
     let mut cluster = with_address("db", 2, hosts);
     cluster.scale(0);
     cluster.as_galera().mark_unsafe(0);
@@ -21,7 +21,7 @@ fn left_gracefully(hosts: &str) -> Cluster {
 }
 
 /// The member that stayed, 50 transactions later.
-fn continued_alone(hosts: &str) -> Cluster {
+fn continued_alone(hosts: &str) -> SimCluster {
     let mut cluster = with_address("other", 1, hosts);
     cluster.as_galera().write(0, 50);
     cluster
@@ -31,24 +31,24 @@ fn unwrapped(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn printed_commands(run: &Run) -> Vec<&str> {
+fn printed_commands(run: &RunOutput) -> Vec<&str> {
     let lines = run.stdout.lines();
     lines.filter_map(|line| line.strip_prefix("  → ")).collect()
 }
 
 /// Runs a printed command of the plugin, and confirms it.
-async fn follow(server: &Server, command: &str, exit: u8) -> Run {
+async fn follow(server: &FakeApiServer, command: &str, exit: u8) -> RunOutput {
     let arguments = command.strip_prefix("kubectl mariadb ").expect(command);
     let arguments: Vec<&str> = arguments.split(' ').chain(["-y"]).collect();
     played(server, &arguments, exit).await
 }
 
-fn was_bootstrapped(world: &Shared, name: &str) -> bool {
+fn was_bootstrapped(world: &SharedWorld, name: &str) -> bool {
     !world
         .lock()
         .cluster(name)
         .as_galera()
-        .primaries()
+        .primary_components()
         .is_empty()
 }
 
@@ -61,7 +61,7 @@ async fn the_set_that_stopped_last_is_recovered_first() {
     ] {
         let mut other = continued_alone(other_hosts);
         other.scale(0);
-        let world = World::with([left_gracefully(own_hosts), other]);
+        let world = World::with_clusters([left_gracefully(own_hosts), other]);
         let server = serve(&world, &Fates::default()).await;
 
         let election = played(&server, &["galera", "grastate", "db", "-y"], 4).await;
@@ -80,7 +80,7 @@ async fn the_set_that_stopped_last_is_recovered_first() {
         let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
         if own_hosts.contains("other") {
             insta::allow_duplicates! {
-                insta::assert_snapshot!("recover_other_set_ahead", without_waits(&refused.text(&server)));
+                insta::assert_snapshot!("recover_other_set_ahead", without_waits(&refused.snapshot_text(&server)));
             }
         } else {
             let advice = "wsrep_cluster_address of db contains other-0.other.shop";
@@ -103,7 +103,7 @@ async fn the_set_that_stopped_last_is_recovered_first() {
 
 #[tokio::test]
 async fn nothing_is_bootstrapped_while_another_set_is_primary() {
-    let world = World::with([left_gracefully("db,other"), continued_alone("db,other")]);
+    let world = World::with_clusters([left_gracefully("db,other"), continued_alone("db,other")]);
     let server = serve(&world, &Fates::default()).await;
 
     let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
@@ -124,7 +124,7 @@ async fn nothing_is_bootstrapped_while_another_set_is_primary() {
 #[tokio::test]
 async fn a_start_is_refused_if_another_set_was_bootstrapped_since_the_stop() {
     for is_running in [true, false] {
-        let world = World::with([with_address("db", 2, "db,other")]);
+        let world = World::with_clusters([with_address("db", 2, "db,other")]);
         let server = serve(&world, &Fates::default()).await;
         played(&server, STOP, 0).await;
 
@@ -141,10 +141,8 @@ async fn a_start_is_refused_if_another_set_was_bootstrapped_since_the_stop() {
 /// Both StatefulSets crash-loop, and the user begins with the one that turns out to be ahead.
 #[tokio::test]
 async fn after_a_crash_of_both_sets_the_printed_commands_lead_to_the_most_advanced_member() {
-    let (mut own, mut other) = (
-        with_address("db", 2, "db,other"),
-        with_address("other", 2, "db"),
-    );
+    let mut own = with_address("db", 2, "db,other");
+    let mut other = with_address("other", 2, "db");
     own.as_galera().write(0, 5);
     for cluster in [&mut own, &mut other] {
         cluster.as_galera().kill(&[0, 1]);
@@ -153,7 +151,7 @@ async fn after_a_crash_of_both_sets_the_printed_commands_lead_to_the_most_advanc
     // The last view of each contains members of the other.
     own.as_galera().add_outside_member();
     other.as_galera().add_outside_member();
-    let world = World::with([own, other]);
+    let world = World::with_clusters([own, other]);
     let server = serve(&world, &Fates::default()).await;
 
     let first = played(&server, RECOVER, 5).await;
@@ -172,7 +170,7 @@ async fn a_member_that_cannot_be_read_has_to_be_given_up_by_name() {
         cluster.as_galera().add_outside_member();
         cluster.as_galera().kill(&[0, 1]);
         cluster.replicas = 0;
-        (0..2).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
+        (0..2).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
         cluster
     };
 
@@ -181,7 +179,7 @@ async fn a_member_that_cannot_be_read_has_to_be_given_up_by_name() {
         (left_gracefully("db"), "unknown-member:after-11"),
         (crashed_beside_another(), "unknown-member:after-10"),
     ] {
-        let world = World::with([cluster]);
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
 
         let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
@@ -206,8 +204,8 @@ async fn ordinary_clusters_are_recovered() {
     };
     let terminated_at_once = |hosts| {
         let mut cluster = left_gracefully(hosts);
-        let grastate = cluster.as_galera().grastate(0);
-        cluster.as_galera().put_grastate(1, &grastate);
+        let grastate = cluster.as_galera().grastate_file(0);
+        cluster.as_galera().write_grastate(1, &grastate);
         cluster
     };
 
@@ -217,7 +215,7 @@ async fn ordinary_clusters_are_recovered() {
         (left_gracefully("db,garbd"), true),
         (stopped_in_order("db,retired.example.org"), false),
     ] {
-        let world = World::with([cluster, Cluster::galera("shop", "unrelated", 3)]);
+        let world = World::with_clusters([cluster, SimCluster::galera("shop", "unrelated", 3)]);
         let server = serve(&world, &Fates::default()).await;
 
         let recovered = played(&server, RECOVER_FROM_ZERO, 0).await;

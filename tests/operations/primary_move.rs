@@ -1,5 +1,5 @@
-//! `upgrade` of a replicating set whose primary is not the lowest ordinal: a switchover comes first, whole or not at all,
-//! interrupted at every change, every exec and every statement.
+//! `upgrade` of a replicating set whose primary is not the lowest ordinal: a switchover comes
+//! first, whole or not at all, interrupted at every change, every exec and every statement.
 
 use std::collections::BTreeSet;
 
@@ -7,19 +7,19 @@ use futures::stream::{self, StreamExt as _};
 
 use super::upgrade::{NEWER, OLD, UPGRADE, one_line};
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::replication::Behind;
-use crate::support::world::seeding::SECRET;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::replication::LaggingReplica;
+use crate::support::world::seeding::REPLICATION_PASSWORD;
 
 /// Three servers; the second one is the primary, and the Service for clients selects its pod.
-pub(super) fn second_leads(ordered: bool) -> Shared {
-    World::with([Cluster::replication("shop", "db", 3)
-        .controlled(ordered)
-        .led_by(1)])
+pub(super) fn second_leads(ordered: bool) -> SharedWorld {
+    World::with_clusters([SimCluster::replication("shop", "db", 3)
+        .with_controller(ordered)
+        .with_primary(1)])
 }
 
-/// The images of the pods and of the template, the writable servers, the source of each server, and the server that clients
-/// reach.
+/// The images of the pods and of the template, the writable servers, the source of each server, and
+/// the server that clients reach.
 #[derive(Debug, PartialEq)]
 pub(super) struct Stands {
     images: Vec<String>,
@@ -32,30 +32,33 @@ pub(super) struct Stands {
     positions: usize,
 }
 
-pub(super) fn stands(world: &Shared) -> Stands {
+pub(super) fn stands(world: &SharedWorld) -> Stands {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    let (images, image, partition, clients) = (
-        cluster.images(),
-        cluster.image.clone(),
-        cluster.partition,
-        cluster.clients,
-    );
+    let images = cluster.pod_images();
+    let image = cluster.image.clone();
+    let partition = cluster.partition;
+    let clients = cluster.client_service_target;
     let replication = cluster.as_replication();
-    assert!(replication.most_writable <= 1, "two servers took writes");
+    assert!(
+        replication.max_writable_at_once <= 1,
+        "two servers took writes"
+    );
     let positions: BTreeSet<String> = (0..3)
         .map(|ordinal| replication.variables(ordinal)["gtid_binlog_pos"].clone())
         .collect();
     let source = |ordinal| match &replication.server(ordinal).channel {
         None => "nobody".to_owned(),
-        Some(channel) if channel.io == "Yes" && channel.sql_running => {
+        Some(channel) if channel.io_state == "Yes" && channel.is_sql_running => {
             format!("db-{}", channel.source)
         }
         Some(channel) => format!("db-{}, stopped", channel.source),
     };
     let sources = (0..3).map(source).collect();
     let open = (0..3)
-        .filter(|ordinal| replication.runs(*ordinal) && !replication.server(*ordinal).read_only)
+        .filter(|ordinal| {
+            replication.is_running(*ordinal) && !replication.server(*ordinal).read_only
+        })
         .collect();
     Stands {
         images,
@@ -89,15 +92,16 @@ pub(super) fn with(image: &str, primary: u32) -> Stands {
 }
 
 /// Everything that was sent in requests, and the objects that are kept.
-async fn serve_noted(world: &Shared) -> (Server, Arc<Mutex<String>>) {
+async fn serve_noted(world: &SharedWorld) -> (FakeApiServer, Arc<Mutex<String>>) {
     let sent = Arc::new(Mutex::new(String::new()));
-    let (noted, world) = (Arc::clone(&sent), world.clone());
-    let server = Server::start(move |request| {
+    let noted = Arc::clone(&sent);
+    let world = world.clone();
+    let server = FakeApiServer::start(move |request| {
         let mut noted = noted.lock().unwrap();
         noted.push_str(&format!("{}?{:?}\n", request.path, request.query));
         noted.push_str(&String::from_utf8_lossy(&request.body));
         drop(noted);
-        let answer = world.answer(request);
+        let answer = world.respond(request);
         watch(&world);
         answer
     })
@@ -125,13 +129,13 @@ async fn the_lowest_ordinal_becomes_the_primary_before_any_pod_is_replaced() {
             "{}",
             run.stdout
         );
-        assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
+        assert!(!unfinished(&world) && world.lock().helpers.job_names().is_empty());
         let kept = format!("{:?}", world.lock().config_maps.objects(None));
         let statements = world.lock().statements.clone();
         assert!(
             statements
                 .iter()
-                .any(|(pod, text)| pod == "db-1" && text.contains(SECRET)),
+                .any(|(pod, text)| pod == "db-1" && text.contains(REPLICATION_PASSWORD)),
             "it got no password"
         );
         for seen in [
@@ -142,9 +146,12 @@ async fn the_lowest_ordinal_becomes_the_primary_before_any_pod_is_replaced() {
             &kept,
             &*sent.lock().unwrap(),
         ] {
-            assert!(!seen.contains(SECRET), "the password is seen: {seen}");
+            assert!(
+                !seen.contains(REPLICATION_PASSWORD),
+                "the password is seen: {seen}"
+            );
         }
-        insta::assert_snapshot!("primary_move_dry_run", dry.text(&server));
+        insta::assert_snapshot!("primary_move_dry_run", dry.snapshot_text(&server));
     }
     let world = second_leads(true);
     let server = serve(&world, &Fates::default()).await;
@@ -164,7 +171,8 @@ async fn no_switchover_while_the_primary_stays() {
         (vec![1], with(OLD, 1).sources, Some(1))
     );
     assert!(
-        world.lock().orders == 0 && !one_line(&first.stderr).contains("promote db-0"),
+        world.lock().admin_statement_count == 0
+            && !one_line(&first.stderr).contains("promote db-0"),
         "{}",
         first.stderr
     );
@@ -179,12 +187,16 @@ async fn no_switchover_while_the_primary_stays() {
 
 #[tokio::test]
 async fn without_a_possible_switchover_nothing_changes() {
-    type Wrong = (fn(&mut Cluster), &'static str, &'static str);
+    type Wrong = (fn(&mut SimCluster), &'static str, &'static str);
     let wrong: [Wrong; 3] = [
         // `status` reports this already: the Service sends writers to a replica.
-        (|cluster| cluster.clients = Some(0), "MDB73", "db-1"),
         (
-            |cluster| cluster.clients = None,
+            |cluster| cluster.client_service_target = Some(0),
+            "MDB73",
+            "db-1",
+        ),
+        (
+            |cluster| cluster.client_service_target = None,
             "MDB739",
             "no Service selects db-1",
         ),
@@ -197,7 +209,7 @@ async fn without_a_possible_switchover_nothing_changes() {
     for (change, code, why) in wrong {
         let world = second_leads(true);
         change(world.lock().cluster("db"));
-        let clients = world.lock().cluster("db").clients;
+        let clients = world.lock().cluster("db").client_service_target;
         let fates = Fates::default();
         let server = serve(&world, &fates).await;
         let run = played(&server, UPGRADE, 5).await;
@@ -218,14 +230,14 @@ async fn without_a_possible_switchover_nothing_changes() {
             ),
             "{why}"
         );
-        assert!(!unfinished(&world) && world.lock().orders == 0);
+        assert!(!unfinished(&world) && world.lock().admin_statement_count == 0);
     }
 }
 
 #[tokio::test]
 async fn without_the_permission_to_patch_the_service_nothing_begins() {
     let world = second_leads(true);
-    world.lock().denied.insert("patch services");
+    world.lock().denied_permissions.insert("patch services");
     let fates = Fates::default();
     let server = serve(&world, &fates).await;
     let run = played(&server, UPGRADE, 8).await;
@@ -239,7 +251,7 @@ async fn without_the_permission_to_patch_the_service_nothing_begins() {
         (stands(&world), fates.count(), unfinished(&world)),
         (with(OLD, 1), 0, false)
     );
-    assert_eq!(world.lock().orders, 0);
+    assert_eq!(world.lock().admin_statement_count, 0);
 }
 
 /// No client can write during the wait: it is short, and the old primary becomes writable again.
@@ -248,10 +260,11 @@ async fn one_that_stops_applying_is_not_promoted() {
     for way in [RESUME, ABORT] {
         let world = second_leads(true);
         let error = Some((1032, "Can't find record in 't'"));
-        world.lock().cluster("db").as_replication().behind = Some(Behind { ordinal: 0, error });
+        world.lock().cluster("db").as_replication().lagging_replica =
+            Some(LaggingReplica { ordinal: 0, error });
         let server = serve(&world, &Fates::default()).await;
         let run = run_quickly(&server, &[UPGRADE, &["--timeout", "4s"]].concat()).await;
-        assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
+        assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
         let now = stands(&world);
         assert_eq!(
             (now.open, now.clients, now.image.as_str()),
@@ -260,7 +273,11 @@ async fn one_that_stops_applying_is_not_promoted() {
             run.stderr
         );
         assert_eq!(now.sources, ["db-1, stopped", "nobody", "db-1"]);
-        world.lock().cluster("db").as_replication().start_thread(0);
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .start_sql_thread(0);
         played(&server, way, 0).await;
         assert_eq!(
             stands(&world),
@@ -274,18 +291,18 @@ async fn one_that_stops_applying_is_not_promoted() {
     }
 }
 
-/// The plugin died after it had made the primary read-only. `abort` makes it writable again, whatever the state of the others and
-/// of the set.
+/// The plugin died after it had made the primary read-only. `abort` makes it writable again,
+/// whatever the state of the others and of the set.
 #[tokio::test]
 async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
-    let sick: [fn(&mut Cluster); 3] = [
+    let sick: [fn(&mut SimCluster); 3] = [
         |cluster| {
-            cluster.as_replication().behind = Some(Behind {
+            cluster.as_replication().lagging_replica = Some(LaggingReplica {
                 ordinal: 0,
                 error: Some((1032, "Can't find record in 't'")),
             });
         },
-        |cluster| cluster.member(0).exec = crate::support::world::ExecState::Missing,
+        |cluster| cluster.member(0).exec = crate::support::world::ExecBehavior::ContainerMissing,
         |cluster| cluster.image = "mariadb:other".to_owned(),
     ];
     for (number, change) in sick.into_iter().enumerate() {
@@ -294,11 +311,11 @@ async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
             change(world.lock().cluster("db"));
         }
         let dies = world.clone();
-        let server = Server::start(move |request| {
-            if dies.lock().orders > 0 {
-                Answer::error(401, "Unauthorized")
+        let server = FakeApiServer::start(move |request| {
+            if dies.lock().admin_statement_count > 0 {
+                FakeResponse::error(401, "Unauthorized")
             } else {
-                dies.answer(request)
+                dies.respond(request)
             }
         })
         .await;
@@ -319,21 +336,25 @@ async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
     }
 }
 
-/// The plugin died after it had made the primary read-only, and the user has made the other server writable, as `status` says
-/// (MDB301).
+/// The plugin died after it had made the primary read-only, and the user has made the other server
+/// writable, as `status` says (MDB301).
 #[tokio::test]
 async fn no_server_is_made_writable_beside_one_that_was_promoted_by_hand() {
     for way in [RESUME, ABORT] {
         let world = second_leads(true);
         let dies = world.clone();
         let dying = move |request: &_| {
-            if dies.lock().orders > 0 {
-                Answer::error(401, "Unauthorized")
+            if dies.lock().admin_statement_count > 0 {
+                FakeResponse::error(401, "Unauthorized")
             } else {
-                dies.answer(request)
+                dies.respond(request)
             }
         };
-        run_quickly(&Server::start(move |request| dying(request)).await, UPGRADE).await;
+        run_quickly(
+            &FakeApiServer::start(move |request| dying(request)).await,
+            UPGRADE,
+        )
+        .await;
         assert!(stands(&world).open.is_empty());
         {
             let mut world = world.lock();
@@ -355,7 +376,7 @@ async fn no_server_is_made_writable_beside_one_that_was_promoted_by_hand() {
 #[tokio::test]
 async fn one_that_is_behind_is_waited_for() {
     let world = second_leads(true);
-    world.lock().cluster("db").as_replication().behind = Some(Behind {
+    world.lock().cluster("db").as_replication().lagging_replica = Some(LaggingReplica {
         ordinal: 0,
         error: None,
     });
@@ -377,7 +398,11 @@ async fn one_that_is_behind_is_waited_for() {
             (vec![], Some(1)),
             "it was not waited for"
         );
-        world.lock().cluster("db").as_replication().start_thread(0);
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .start_sql_thread(0);
     };
     let (run, ()) = tokio::join!(played(&server, UPGRADE, 0), later);
     assert_eq!(stands(&world), with(NEWER, 0), "{}", run.stderr);
@@ -385,23 +410,25 @@ async fn one_that_is_behind_is_waited_for() {
     assert!(all.ends_with("-10"), "{all}");
 }
 
-/// Clients write at every request, to the server that their Service selects. In the end every server has each acknowledged write.
+/// Clients write at every request, to the server that their Service selects. In the end every
+/// server has each acknowledged write.
 #[tokio::test]
 async fn nothing_that_clients_wrote_is_missing() {
     let world = second_leads(true);
     let acknowledged = Arc::new(Mutex::new(7));
-    let (writing, counted) = (world.clone(), Arc::clone(&acknowledged));
-    let server = Server::start(move |request| {
-        let led = writing.lock().cluster("db").clients.unwrap();
+    let writing = world.clone();
+    let counted = Arc::clone(&acknowledged);
+    let server = FakeApiServer::start(move |request| {
+        let led = writing.lock().cluster("db").client_service_target.unwrap();
         {
             let mut world = writing.lock();
             let replication = world.cluster("db").as_replication();
-            if replication.runs(led) && !replication.server(led).read_only {
+            if replication.is_running(led) && !replication.server(led).read_only {
                 replication.write(led, 1);
                 *counted.lock().unwrap() += 1;
             }
         }
-        let answer = writing.answer(request);
+        let answer = writing.respond(request);
         watch(&writing);
         answer
     })
@@ -413,17 +440,18 @@ async fn nothing_that_clients_wrote_is_missing() {
 }
 
 /// Resumes or aborts what a first run left.
-async fn ended(world: &Shared, first: &Run, way: &[&str], cut: &str) {
+async fn ended(world: &SharedWorld, first: &RunOutput, way: &[&str], cut: &str) {
     let begun = unfinished(world);
     let server = serve(world, &Fates::default()).await;
     let mut said = format!("{cut}\n{}{}", first.stdout, first.stderr);
     if begun {
         let run = run_quickly(&server, way).await;
         said = format!("{said}\n--- {way:?}\n{}{}", run.stdout, run.stderr);
-        assert_eq!(run.exit, 0, "{said}");
+        assert_eq!(run.exit_code, 0, "{said}");
     }
-    // The journal was not written yet, or its end was; or the operation was aborted, before or after the switchover.
-    let wanted = match (begun, first.exit) {
+    // The journal was not written yet, or its end was; or the operation was aborted, before or
+    // after the switchover.
+    let wanted = match (begun, first.exit_code) {
         (true, _) if way == ABORT => vec![with(OLD, 1), with(OLD, 0)],
         (false, exit) if exit != 0 => vec![with(OLD, 1), with(NEWER, 0)],
         _ => vec![with(NEWER, 0)],
@@ -453,11 +481,11 @@ async fn cut_at(of: Of, fate: Fate, way: &'static [&'static str]) {
     played(&server, UPGRADE, 0).await;
     let all = fates.count();
     assert!(all > 10, "{all} of {of:?}");
-    let cuts = points(all)
+    let cuts = interruption_points(all)
         .into_iter()
         .map(|number| cut(of, number, fate, way));
     stream::iter(cuts)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect::<Vec<()>>()
         .await;
 }
@@ -489,13 +517,13 @@ async fn whatever_gets_lost_it_ends_whole() {
 /// A statement was executed, and its response is lost; the plugin keeps running, or dies as well.
 async fn cut_after(number: usize, dies: bool, way: &'static [&'static str]) {
     let world = second_leads(true);
-    world.lock().breaks_after = Some(number);
+    world.lock().break_after_statement = Some(number);
     let shared = world.clone();
-    let server = Server::start(move |request| {
-        if dies && shared.lock().orders >= number {
-            return Answer::error(401, "Unauthorized");
+    let server = FakeApiServer::start(move |request| {
+        if dies && shared.lock().admin_statement_count >= number {
+            return FakeResponse::error(401, "Unauthorized");
         }
-        let answer = shared.answer(request);
+        let answer = shared.respond(request);
         watch(&shared);
         answer
     })
@@ -516,15 +544,15 @@ async fn it_may_be_cut_after_any_statement() {
     let world = second_leads(true);
     let server = serve(&world, &Fates::default()).await;
     played(&server, UPGRADE, 0).await;
-    let all = world.lock().orders;
+    let all = world.lock().admin_statement_count;
     // Read-only; the old primary and the other replica follow; promoted; writable again in the end.
     assert_eq!(all, 1 + 3 + 3 + 3 + 1, "{:?}", world.lock().statements);
     for (dies, way) in [(true, RESUME), (true, ABORT), (false, RESUME)] {
-        let cuts = points(all)
+        let cuts = interruption_points(all)
             .into_iter()
             .map(|number| cut_after(number, dies, way));
         stream::iter(cuts)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect::<Vec<()>>()
             .await;
     }

@@ -5,25 +5,25 @@ use std::future::ready;
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
 
 const REBUILD: &[&str] = &["rebuild", "db-2", "-y"];
 
-fn copies(world: &Shared) -> u32 {
-    world.lock().cluster("db").as_galera().copies(2)
+fn copies(world: &SharedWorld) -> u32 {
+    world.lock().cluster("db").as_galera().sst_count(2)
 }
 
 /// How often each pod was recreated; only that of db-2 may be.
-fn remade(world: &Shared) -> [u32; 3] {
+fn remade(world: &SharedWorld) -> [u32; 3] {
     let mut world = world.lock();
-    [0, 1, 2].map(|ordinal| world.cluster("db").member(ordinal).remade)
+    [0, 1, 2].map(|ordinal| world.cluster("db").member(ordinal).pod_recreations)
 }
 
-fn whole(world: &Shared, told: &str) {
+fn whole(world: &SharedWorld, told: &str) {
     assert_eq!(standing(world), runs(false), "{told}");
     assert!(
-        !unfinished(world) && world.lock().helpers.alive().is_empty(),
+        !unfinished(world) && world.lock().helpers.job_names().is_empty(),
         "something is left: {told}"
     );
     assert!(copies(world) > 0, "db-2 has its old data: {told}");
@@ -31,14 +31,14 @@ fn whole(world: &Shared, told: &str) {
 }
 
 /// A server that left its group and keeps running.
-fn zombie() -> Cluster {
+fn zombie() -> SimCluster {
     let mut cluster = cluster(false);
     cluster.as_galera().disconnect(2);
     cluster
 }
 
 /// Dies at each start, in the middle of an SST.
-fn crashing() -> Cluster {
+fn crashing() -> SimCluster {
     let mut cluster = cluster(false);
     cluster.crash_loop(2);
     cluster.member(2).markers = vec!["sst_in_progress".to_owned()];
@@ -53,7 +53,7 @@ async fn a_member_gets_an_sst_while_the_others_keep_running() {
         ("zombie", zombie(), false),
         ("crashing", crashing(), false),
     ] {
-        let world = World::with([cluster]);
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, REBUILD, 0).await;
         whole(
@@ -62,7 +62,10 @@ async fn a_member_gets_an_sst_while_the_others_keep_running() {
         );
         assert_eq!(remade(&world), [0, 0, 1], "{what}");
         if !ordered {
-            insta::assert_snapshot!(format!("rebuilt_{what}"), without_waits(&run.text(&server)));
+            insta::assert_snapshot!(
+                format!("rebuilt_{what}"),
+                without_waits(&run.snapshot_text(&server))
+            );
         }
     }
 }
@@ -72,11 +75,11 @@ async fn a_member_gets_an_sst_while_the_others_keep_running() {
 async fn no_member_is_stopped_while_a_donor_rejects_the_sst_account() {
     let mut cluster = cluster(false);
     cluster.rejects_sst_account = true;
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "rebuild_sst_account",
-        played(&server, REBUILD, 5).await.text(&server)
+        played(&server, REBUILD, 5).await.snapshot_text(&server)
     );
     assert_eq!(remade(&world), [0, 0, 0]);
 }
@@ -84,13 +87,13 @@ async fn no_member_is_stopped_while_a_donor_rejects_the_sst_account() {
 #[tokio::test]
 async fn what_only_the_member_holds_has_to_be_accepted_in_its_own_words() {
     let mut split = cluster(false);
-    split.as_galera().cut(&[&[0, 1], &[2]]);
+    split.as_galera().partition_network(&[&[0, 1], &[2]]);
     split.as_galera().pc_bootstrap(2);
-    split.as_galera().heal();
-    let world = World::with([split]);
+    split.as_galera().heal_network();
+    let world = World::with_clusters([split]);
     let server = world.serve().await;
     let refused = played(&server, REBUILD, 5).await;
-    insta::assert_snapshot!("rebuild_split", refused.text(&server));
+    insta::assert_snapshot!("rebuild_split", refused.snapshot_text(&server));
     let words = refused
         .stdout
         .split_whitespace()
@@ -106,32 +109,32 @@ async fn the_last_good_copy_is_left_alone() {
     let mut alone = cluster(false);
     alone.as_galera().disconnect(1);
     alone.as_galera().disconnect(0);
-    let world = World::with([alone]);
+    let world = World::with_clusters([alone]);
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "rebuild_last",
-        played(&server, REBUILD, 5).await.text(&server)
+        played(&server, REBUILD, 5).await.snapshot_text(&server)
     );
-    let world = World::with([zombie()]);
+    let world = World::with_clusters([zombie()]);
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "rebuild_not_spared",
         played(&server, &["rebuild", "db-0", "-y"], 5)
             .await
-            .text(&server)
+            .snapshot_text(&server)
     );
     assert_eq!((copies(&world), remade(&world)), (0, [0, 0, 0]));
 }
 
 /// The node with the volume of db-2 is gone; its pod cannot be scheduled.
-fn without_node() -> Shared {
+fn without_node() -> SharedWorld {
     let mut cluster = cluster(false);
     cluster.as_galera().kill(&[2]);
-    cluster.member(2).pod = Pod::Pending(
+    cluster.member(2).pod = PodState::Pending(
         "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.",
     );
     cluster.member(2).claim_node = Some("n3");
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     world.lock().nodes.remove("n3");
     world
 }
@@ -142,21 +145,25 @@ async fn a_volume_that_is_lost_with_its_node_is_replaced() {
     let server = world.serve().await;
     insta::assert_snapshot!(
         "rebuild_needs_new_volume",
-        played(&server, REBUILD, 5).await.text(&server)
+        played(&server, REBUILD, 5).await.snapshot_text(&server)
     );
     let run = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 0).await;
     whole(&world, &run.stderr);
-    insta::assert_snapshot!("rebuilt_new_volume", without_waits(&run.text(&server)));
-    assert_eq!(world.lock().cluster("db").member(2).claims_remade, 1);
+    insta::assert_snapshot!(
+        "rebuilt_new_volume",
+        without_waits(&run.snapshot_text(&server))
+    );
+    assert_eq!(world.lock().cluster("db").member(2).claim_recreations, 1);
     let again = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 5).await;
     assert!(again.stdout.contains("MDB729"), "{}", again.stdout);
 }
 
-/// A PVC records the node on which its pod was first scheduled; a network volume is not stored there.
+/// A PVC records the node on which its pod was first scheduled; a network volume is not stored
+/// there.
 #[tokio::test]
 async fn a_network_volume_is_not_lost_with_a_node() {
     let world = without_node();
-    world.lock().cluster("db").controller.network_volumes = true;
+    world.lock().cluster("db").controller.has_network_volumes = true;
     let server = world.serve().await;
     let run = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 5).await;
     assert!(
@@ -164,21 +171,21 @@ async fn a_network_volume_is_not_lost_with_a_node() {
         "{}",
         run.stdout
     );
-    assert_eq!(world.lock().cluster("db").member(2).claims_remade, 0);
+    assert_eq!(world.lock().cluster("db").member(2).claim_recreations, 0);
     let plain = played(&server, &["rebuild", "db-2", "--dry-run"], 0).await;
     assert!(!plain.stdout.contains("--new-volume"), "{}", plain.stdout);
 }
 
 #[tokio::test]
 async fn a_plan_is_shown_and_proven() {
-    let world = World::with([cluster(false)]);
+    let world = World::with_clusters([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
     let shown = played(&server, &["rebuild", "pod/db-2", "--dry-run=server"], 0).await;
-    insta::assert_snapshot!("rebuild_dry_run", shown.text(&server));
-    world.lock().helpers.quota = Some("exceeded quota: small");
+    insta::assert_snapshot!("rebuild_dry_run", shown.snapshot_text(&server));
+    world.lock().helpers.quota_error = Some("exceeded quota: small");
     let run = run_quickly(&server, REBUILD).await;
     assert!(
-        run.exit == 1 && run.stderr.contains("exceeded quota"),
+        run.exit_code == 1 && run.stderr.contains("exceeded quota"),
         "{}{}",
         run.stdout,
         run.stderr
@@ -186,8 +193,8 @@ async fn a_plan_is_shown_and_proven() {
     assert_eq!((copies(&world), remade(&world)), (0, [0, 0, 0]));
 }
 
-/// All permissions are checked before the first change: data that is marked and a pod that may not be deleted would be half a
-/// rebuild (safety C3).
+/// All permissions are checked before the first change: data that is marked and a pod that may not
+/// be deleted would be half a rebuild (safety C3).
 #[tokio::test]
 async fn what_may_not_be_deleted_is_found_out_before_anything_is_marked() {
     for (play, right) in [
@@ -204,12 +211,12 @@ async fn what_may_not_be_deleted_is_found_out_before_anything_is_marked() {
             shown.stdout
         );
         assert_eq!(remade(&world), [0, 0, 0], "{}", shown.stdout);
-        world.lock().denied.insert(right);
+        world.lock().denied_permissions.insert(right);
         let run = run_quickly(&server, play.1).await;
         assert!(
-            run.exit == 8 && run.stderr.contains(right),
+            run.exit_code == 8 && run.stderr.contains(right),
             "{right}: exit {}\n{}{}",
-            run.exit,
+            run.exit_code,
             run.stdout,
             run.stderr
         );
@@ -222,38 +229,39 @@ async fn what_may_not_be_deleted_is_found_out_before_anything_is_marked() {
 }
 
 /// A world, and the command that runs in it.
-type Play = (fn() -> Shared, &'static [&'static str]);
+type Play = (fn() -> SharedWorld, &'static [&'static str]);
 
 const PLAYS: [Play; 4] = [
-    (|| World::with([cluster(false)]), REBUILD),
-    (|| World::with([zombie()]), REBUILD),
-    (|| World::with([crashing()]), REBUILD),
+    (|| World::with_clusters([cluster(false)]), REBUILD),
+    (|| World::with_clusters([zombie()]), REBUILD),
+    (|| World::with_clusters([crashing()]), REBUILD),
     (without_node, &["rebuild", "db-2", "--new-volume", "-y"]),
 ];
 
 /// Like [`serve`], but a volume may be deleted if its node is gone.
-async fn serve_unwatched(world: &Shared, fates: &Fates) -> Server {
+async fn serve_unwatched(world: &SharedWorld, fates: &Fates) -> FakeApiServer {
     let kept = world.lock().nodes.contains_key("n3");
     if kept {
         return serve(world, fates).await;
     }
-    let (world, fates) = (world.clone(), fates.clone());
-    Server::start(move |request| {
+    let world = world.clone();
+    let fates = fates.clone();
+    FakeApiServer::start(move |request| {
         let mut counted = fates.0.lock().unwrap();
         if counted.dead {
-            return Answer::error(401, "Unauthorized");
+            return FakeResponse::error(401, "Unauthorized");
         }
         let fate = counted.fate_of(request);
         if fate == Some(Fate::Never) {
-            return Answer::Cut("");
+            return FakeResponse::Truncated("");
         }
-        let answer = world.answer(request);
+        let answer = world.respond(request);
         match fate {
             Some(Fate::Dies) => {
                 counted.dead = true;
-                Answer::error(401, "Unauthorized")
+                FakeResponse::error(401, "Unauthorized")
             }
-            Some(Fate::Lost) => Answer::Cut(""),
+            Some(Fate::Lost) => FakeResponse::Truncated(""),
             _ => answer,
         }
     })
@@ -267,7 +275,8 @@ async fn changes((world, args): Play) -> usize {
     fates.count()
 }
 
-/// The plugin dies at a change; then the operation is aborted or resumed. Returns whether it was aborted.
+/// The plugin dies at a change; then the operation is aborted or resumed. Returns whether it was
+/// aborted.
 async fn cut(play: Play, number: usize, aborts: bool) -> bool {
     let world = play.0();
     let server =
@@ -280,7 +289,7 @@ async fn cut(play: Play, number: usize, aborts: bool) -> bool {
     );
     if aborts && unfinished(&world) {
         let run = run_quickly(&server, ABORT).await;
-        if run.exit == 0 {
+        if run.exit_code == 0 {
             assert_eq!((copies(&world), remade(&world)), (0, [0, 0, 0]), "{told}");
             return true;
         }
@@ -295,11 +304,11 @@ async fn cut(play: Play, number: usize, aborts: bool) -> bool {
     false
 }
 
-async fn to_its_end(world: &Shared, server: &Server, play: Play, told: &str) {
+async fn to_its_end(world: &SharedWorld, server: &FakeApiServer, play: Play, told: &str) {
     // It may have died at the very last response.
     if unfinished(world) || copies(world) == 0 {
         let run = run_quickly(server, if unfinished(world) { RESUME } else { play.1 }).await;
-        assert_eq!(run.exit, 0, "{told}\n{}{}", run.stdout, run.stderr);
+        assert_eq!(run.exit_code, 0, "{told}\n{}{}", run.stdout, run.stderr);
     }
     whole(world, told);
 }
@@ -309,11 +318,11 @@ async fn after_a_death_it_can_be_resumed_and_aborted_until_the_data_is_marked() 
     let mut back = 0;
     for play in PLAYS {
         let all = changes(play).await;
-        let cuts = points(all)
+        let cuts = interruption_points(all)
             .into_iter()
             .flat_map(|number| [false, true].map(|aborts| cut(play, number, aborts)));
         back += stream::iter(cuts)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .filter(|back| ready(*back))
             .count()
             .await;
@@ -325,7 +334,7 @@ async fn after_a_death_it_can_be_resumed_and_aborted_until_the_data_is_marked() 
 async fn any_response_of_a_rebuild_may_be_lost() {
     for play in PLAYS {
         let all = changes(play).await;
-        let cuts = points(all)
+        let cuts = interruption_points(all)
             .into_iter()
             .flat_map(|number| [Fate::Lost, Fate::Never].map(|fate| (number, fate)));
         let lost = cuts.map(async |(number, fate)| {
@@ -341,7 +350,7 @@ async fn any_response_of_a_rebuild_may_be_lost() {
             to_its_end(&world, &server, play, &told).await;
         });
         stream::iter(lost)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect::<Vec<_>>()
             .await;
     }

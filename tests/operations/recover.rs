@@ -1,23 +1,24 @@
-//! `galera recover`, whole: from no server at all to every member in one primary component, with the history and every row.
+//! `galera recover`, whole: from no server at all to every member in one primary component, with
+//! the history and every row.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
-use crate::support::world::controller::BootstrapNodeEnds;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
+use crate::support::world::controller::BootstrapNodeExit;
 
 pub(super) const RECOVER: &[&str] = &["galera", "recover", "db", "-y"];
 
 /// All were killed at one moment, db-2 some transactions behind; none restarts by itself.
-pub(super) fn outage(ordered: bool) -> Shared {
+pub(super) fn outage(ordered: bool) -> SharedWorld {
     let mut cluster = cluster(ordered);
-    cluster.as_galera().behind(2, 3);
+    cluster.as_galera().fall_behind(2, 3);
     cluster.as_galera().kill(&[0, 1, 2]);
     for ordinal in 0..3 {
         cluster.crash_loop(ordinal);
     }
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
 #[tokio::test]
@@ -29,9 +30,9 @@ async fn a_cluster_of_which_no_server_runs_is_whole_again() {
         assert_eq!(standing(&world), runs(false), "{}", run.stderr);
         assert!(!unfinished(&world));
         assert!(
-            world.lock().helpers.alive().is_empty(),
+            world.lock().helpers.job_names().is_empty(),
             "{:?}",
-            world.lock().helpers.alive()
+            world.lock().helpers.job_names()
         );
         assert!(
             !run.stderr.contains("use db-2 as the bootstrap node"),
@@ -39,7 +40,7 @@ async fn a_cluster_of_which_no_server_runs_is_whole_again() {
             run.stderr
         );
         if !ordered {
-            insta::assert_snapshot!("recovered", without_waits(&run.text(&server)));
+            insta::assert_snapshot!("recovered", without_waits(&run.snapshot_text(&server)));
         }
         let again = played(&server, RECOVER, 0).await;
         assert!(
@@ -50,17 +51,17 @@ async fn a_cluster_of_which_no_server_runs_is_whole_again() {
     }
 }
 
-/// The running member was in a network partition while the others continued, and then those died: `pc.bootstrap` on it would lose
-/// rows.
+/// The running member was in a network partition while the others continued, and then those died:
+/// `pc.bootstrap` on it would lose rows.
 #[tokio::test]
 async fn a_running_member_without_a_quorum_is_not_bootstrapped_over_newer_rows() {
     let mut cluster = cluster(true);
-    cluster.as_galera().cut(&[&[0, 1], &[2]]);
+    cluster.as_galera().partition_network(&[&[0, 1], &[2]]);
     cluster.as_galera().write(0, 7);
     cluster.as_galera().kill(&[0, 1]);
-    cluster.as_galera().heal();
+    cluster.as_galera().heal_network();
     (0..2).for_each(|ordinal| cluster.crash_loop(ordinal));
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
@@ -76,8 +77,8 @@ async fn a_running_member_without_a_quorum_is_not_bootstrapped_over_newer_rows()
 #[tokio::test]
 async fn a_wait_that_ends_by_the_timeout_names_the_time_that_it_took() {
     let mut cluster = cluster(true);
-    cluster.as_galera().cut(&[&[0, 1], &[2]]);
-    let server = serve(&World::with([cluster]), &Fates::default()).await;
+    cluster.as_galera().partition_network(&[&[0, 1], &[2]]);
+    let server = serve(&World::with_clusters([cluster]), &Fates::default()).await;
     let began = std::time::Instant::now();
     let run = played(&server, &[RECOVER, &["--timeout=1s"]].concat(), 6).await;
     let named = run
@@ -98,35 +99,42 @@ async fn between_two_histories_none_is_chosen_and_what_was_begun_is_reverted() {
         .lock()
         .cluster("db")
         .as_galera()
-        .put_foreign(1, 900_000);
+        .set_foreign_history(1, 900_000);
     let before: Vec<String> = (0..3)
-        .map(|ordinal| world.lock().cluster("db").as_galera().grastate(ordinal))
+        .map(|ordinal| {
+            world
+                .lock()
+                .cluster("db")
+                .as_galera()
+                .grastate_file(ordinal)
+        })
         .collect();
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, RECOVER, 5).await;
-    insta::assert_snapshot!("recover_two_histories", refused.text(&server));
+    insta::assert_snapshot!("recover_two_histories", refused.snapshot_text(&server));
     played(&server, ABORT, 0).await;
     let mut locked = world.lock();
     assert_eq!(
         (
             locked.cluster("db").replicas,
-            locked.cluster("db").controller.start
+            locked.cluster("db").controller.first_ordinal
         ),
         (3, 0)
     );
     let after: Vec<String> = (0..3)
-        .map(|ordinal| locked.cluster("db").as_galera().grastate(ordinal))
+        .map(|ordinal| locked.cluster("db").as_galera().grastate_file(ordinal))
         .collect();
-    // The pods are back and try to start, which changes the files as every start does; the foreign history is unchanged.
+    // The pods are back and try to start, which changes the files as every start does; the foreign
+    // history is unchanged.
     assert_eq!(before.len(), after.len());
     assert!(after[1].contains("650ade90"), "{}", after[1]);
 }
 
-/// The bootstrap pod is evicted or its container is killed, before and after others have joined: the remaining members continue,
-/// or everything is read and elected again (safety A8).
+/// The bootstrap pod is evicted or its container is killed, before and after others have joined:
+/// the remaining members continue, or everything is read and elected again (safety A8).
 #[tokio::test]
 async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_before() {
-    for (joined, cleanly) in [
+    for (after_joiners, is_graceful) in [
         (0, true),
         (0, false),
         (1, true),
@@ -135,26 +143,31 @@ async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_befor
         (2, false),
     ] {
         // One after the other: otherwise both join at the same moment.
-        let ordered = joined == 1;
+        let ordered = after_joiners == 1;
         let world = outage(ordered);
-        world.lock().cluster("db").controller.bootstrap_node_ends =
-            Some(BootstrapNodeEnds { joined, cleanly });
+        world.lock().cluster("db").controller.bootstrap_node_exit = Some(BootstrapNodeExit {
+            after_joiners,
+            is_graceful,
+        });
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, RECOVER, 0).await;
-        let told = format!("joined {joined}, cleanly {cleanly}\n{}", run.stderr);
+        let told = format!(
+            "joined {after_joiners}, cleanly {is_graceful}\n{}",
+            run.stderr
+        );
         assert_eq!(standing(&world), runs(false), "{told}");
         assert!(
-            !unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(),
+            !unfinished(&world) && world.lock().cluster("db").bootstrap_pod().is_none(),
             "{told}"
         );
-        let carried_on = joined == 2 || (joined == 1 && cleanly);
+        let carried_on = after_joiners == 2 || (after_joiners == 1 && is_graceful);
         assert_eq!(
             run.stderr.contains("discard the election"),
             !carried_on,
             "{told}"
         );
-        if (joined, cleanly) == (1, false) {
-            insta::assert_snapshot!("recover_again", without_waits(&run.text(&server)));
+        if (after_joiners, is_graceful) == (1, false) {
+            insta::assert_snapshot!("recover_again", without_waits(&run.snapshot_text(&server)));
         }
     }
 }
@@ -162,10 +175,12 @@ async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_befor
 /// A start whose bootstrap node ends becomes a recovery: the record of the stop is outdated.
 #[tokio::test]
 async fn a_start_whose_bootstrap_node_ends_continues_as_a_recovery() {
-    for cleanly in [true, false] {
+    for is_graceful in [true, false] {
         let world = stopped(true, true).await;
-        world.lock().cluster("db").controller.bootstrap_node_ends =
-            Some(BootstrapNodeEnds { joined: 0, cleanly });
+        world.lock().cluster("db").controller.bootstrap_node_exit = Some(BootstrapNodeExit {
+            after_joiners: 0,
+            is_graceful,
+        });
         let server = serve(&world, &Fates::default()).await;
         let changed = played(&server, START, 5).await;
         assert!(changed.stdout.contains("MDB719"), "{}", changed.stdout);
@@ -176,17 +191,18 @@ async fn a_start_whose_bootstrap_node_ends_continues_as_a_recovery() {
                 && world
                     .lock()
                     .config_maps
-                    .kept("kubectl-mariadb.db", "stopped")
+                    .json_value("kubectl-mariadb.db", "stopped")
                     .is_null()
         );
     }
 }
 
-/// "Receiving IST failed, node restart required" (11.8): the server keeps running outside of the group.
+/// "Receiving IST failed, node restart required" (11.8): the server keeps running outside of the
+/// group.
 #[tokio::test]
 async fn a_joiner_whose_first_start_fails_is_started_once_more() {
     let world = outage(false);
-    world.lock().cluster("db").controller.stuck = Some(1);
+    world.lock().cluster("db").controller.stuck_joiner = Some(1);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
     assert!(
@@ -201,7 +217,7 @@ async fn a_joiner_whose_first_start_fails_is_started_once_more() {
 const BOOTSTRAP: &[&str] = &["galera", "bootstrap", "db-2", "-y"];
 
 /// The option that accepts the data loss, as the refusal prints it.
-fn accepts(run: &Run) -> String {
+fn accepts(run: &RunOutput) -> String {
     let words = run
         .stdout
         .split_whitespace()
@@ -214,7 +230,7 @@ async fn a_choice_that_loses_something_names_it_and_is_made_only_with_its_own_wo
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, BOOTSTRAP, 5).await;
-    insta::assert_snapshot!("bootstrap_would_lose", refused.text(&server));
+    insta::assert_snapshot!("bootstrap_would_lose", refused.snapshot_text(&server));
     played(&server, ABORT, 0).await;
     let other = [BOOTSTRAP, &["--accept-data-loss=db-0,db-1:8-9"]].concat();
     assert!(
@@ -250,7 +266,7 @@ async fn a_choice_that_loses_nothing_is_a_recovery() {
 
 #[tokio::test]
 async fn nothing_is_bootstrapped_beside_a_primary_component_or_from_what_is_no_member() {
-    let world = World::with([cluster(false)]);
+    let world = World::with_clusters([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, BOOTSTRAP, 0).await;
     assert!(
@@ -287,17 +303,22 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
             "dies at change {number}\n{}{}\n{}{}",
             died.stdout, died.stderr, resumed.stdout, resumed.stderr
         );
-        assert_eq!((resumed.exit, standing(&world)), (0, runs(false)), "{told}");
+        assert_eq!(
+            (resumed.exit_code, standing(&world)),
+            (0, runs(false)),
+            "{told}"
+        );
     };
-    stream::iter(points(all))
+    stream::iter(interruption_points(all))
         .map(cut)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect::<()>()
         .await;
 }
 
-/// The plugin dies after each change in turn. Then the set is scaled up, its servers start without a primary component, and it is
-/// scaled down again: its spec is as before, and what was read and written of its files is outdated.
+/// The plugin dies after each change in turn. Then the set is scaled up, its servers start without
+/// a primary component, and it is scaled down again: its spec is as before, and what was read and
+/// written of its files is outdated.
 #[tokio::test]
 async fn what_was_read_before_the_set_was_scaled_is_read_again() {
     let all = {
@@ -306,7 +327,7 @@ async fn what_was_read_before_the_set_was_scaled_is_read_again() {
         fates.count()
     };
     let mut again = 0;
-    for number in points(all) {
+    for number in interruption_points(all) {
         let world = outage(false);
         run_quickly(
             &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
@@ -316,20 +337,20 @@ async fn what_was_read_before_the_set_was_scaled_is_read_again() {
         {
             let mut locked = world.lock();
             let cluster = locked.cluster("db");
-            if cluster.replicas > 0 || cluster.bootstrap_node().is_some() {
+            if cluster.replicas > 0 || cluster.bootstrap_pod().is_some() {
                 continue;
             }
             cluster.scale_from_outside(3);
             for ordinal in 0..3 {
                 let started: Vec<String> = cluster
                     .as_galera()
-                    .grastate(ordinal)
+                    .grastate_file(ordinal)
                     .lines()
                     .map(started)
                     .collect();
                 cluster
                     .as_galera()
-                    .put_grastate(ordinal, &started.join("\n"));
+                    .write_grastate(ordinal, &started.join("\n"));
             }
             cluster.scale_from_outside(0);
         }
@@ -339,7 +360,7 @@ async fn what_was_read_before_the_set_was_scaled_is_read_again() {
         again += 1;
         let run = run_quickly(&serve(&world, &Fates::default()).await, RESUME).await;
         assert_eq!(
-            run.exit, 0,
+            run.exit_code, 0,
             "dies at change {number}\n{}{}",
             run.stdout, run.stderr
         );
@@ -370,16 +391,16 @@ fn started(line: &str) -> String {
 async fn a_set_that_was_scaled_to_zero_is_recovered_with_the_number_of_its_members() {
     let zero = || {
         let mut cluster = cluster(true);
-        cluster.as_galera().behind(2, 3);
+        cluster.as_galera().fall_behind(2, 3);
         cluster.as_galera().kill(&[0, 1, 2]);
         cluster.scale(0);
-        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
-        World::with([cluster])
+        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
+        World::with_clusters([cluster])
     };
     let world = zero();
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, RECOVER, 5).await;
-    insta::assert_snapshot!("recover_scaled_to_zero", refused.text(&server));
+    insta::assert_snapshot!("recover_scaled_to_zero", refused.snapshot_text(&server));
     let more = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 0).await;
     assert_eq!(standing(&world), runs(false), "{}", more.stderr);
     assert!(
@@ -407,9 +428,10 @@ async fn a_set_that_was_scaled_to_zero_is_recovered_with_the_number_of_its_membe
         "{}",
         fewer.stdout
     );
-    // Under OrderedReady the controller keeps pods that are not Ready: the wrong one may be Primary among them.
+    // Under OrderedReady the controller keeps pods that are not Ready: the wrong one may be Primary
+    // among them.
     (0..2).for_each(|ordinal| {
-        world.lock().cluster("db").member(ordinal).pod = Pod::Running { ready: false }
+        world.lock().cluster("db").member(ordinal).pod = PodState::Running { ready: false }
     });
     let there = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 5).await;
     assert!(
@@ -418,7 +440,7 @@ async fn a_set_that_was_scaled_to_zero_is_recovered_with_the_number_of_its_membe
         "{}",
         there.stdout
     );
-    (0..2).for_each(|ordinal| world.lock().cluster("db").member(ordinal).pod = Pod::Absent);
+    (0..2).for_each(|ordinal| world.lock().cluster("db").member(ordinal).pod = PodState::Absent);
     let lost = played(
         &server,
         &["galera", "bootstrap", "db-2", "-y", "--replicas", "3"],
@@ -454,7 +476,7 @@ async fn a_set_that_was_scaled_to_zero_is_recovered_with_the_number_of_its_membe
     assert_eq!(
         played(&server, &[RECOVER, &["--replicas", "1"]].concat(), 5)
             .await
-            .exit,
+            .exit_code,
         5
     );
     let chosen = &["galera", "bootstrap", "db-1", "-y", "--replicas", "3"];
@@ -465,7 +487,7 @@ async fn a_set_that_was_scaled_to_zero_is_recovered_with_the_number_of_its_membe
 /// Right after `kubectl scale --replicas=0`, the pods stop one after the other.
 #[tokio::test]
 async fn pods_that_are_still_stopping_are_waited_for() {
-    let world = World::with([cluster(true)]);
+    let world = World::with_clusters([cluster(true)]);
     world.lock().cluster("db").replicas = 0;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 0).await;
@@ -476,10 +498,10 @@ async fn pods_that_are_still_stopping_are_waited_for() {
 #[tokio::test]
 async fn servers_without_galera_that_were_scaled_to_zero_are_scaled_up_again() {
     for replicas in [1, 3] {
-        let mut cluster = Cluster::replication("shop", "db", replicas).controlled(true);
+        let mut cluster = SimCluster::replication("shop", "db", replicas).with_controller(true);
         cluster.scale(0);
-        (0..replicas).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
-        let world = World::with([cluster]);
+        (0..replicas).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let up = format!("kubectl scale statefulset db --replicas={replicas}");
         let start = played(&server, &["start", "db", "-y"], 5).await;

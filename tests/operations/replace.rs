@@ -3,7 +3,7 @@
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 
 const RESTORE: &[&str] = &[
     "restore",
@@ -16,14 +16,14 @@ const RESTORE: &[&str] = &[
 ];
 
 /// A cluster with a backup of `rows`, and newer rows.
-async fn backed_up(is_galera: bool, rows: &str) -> Shared {
+async fn backed_up(is_galera: bool, rows: &str) -> SharedWorld {
     let mut cluster = if is_galera {
         cluster(true)
     } else {
-        Cluster::replication("shop", "db", 3).controlled(false)
+        SimCluster::replication("shop", "db", 3).with_controller(false)
     };
-    (cluster.controller.deletes_claims, cluster.databases.hold) = (true, rows.to_owned());
-    let world = World::with([cluster]);
+    (cluster.controller.deletes_claims, cluster.databases.content) = (true, rows.to_owned());
+    let world = World::with_clusters([cluster]);
     played(
         &world.serve().await,
         &[
@@ -38,34 +38,39 @@ async fn backed_up(is_galera: bool, rows: &str) -> Shared {
         0,
     )
     .await;
-    world.lock().cluster("db").databases.hold = "newer rows".to_owned();
+    world.lock().cluster("db").databases.content = "newer rows".to_owned();
     world
 }
 
-/// Either nothing was changed, or everything was replaced and the old data is kept. Returns whether it was replaced.
-fn is_replaced(shared: &Shared) -> bool {
+/// Either nothing was changed, or everything was replaced and the old data is kept. Returns whether
+/// it was replaced.
+fn is_replaced(shared: &SharedWorld) -> bool {
     assert!(!unfinished(shared));
     let mut world = shared.lock();
     let cluster = world.cluster("db");
     assert_eq!(
         (
             cluster.replicas,
-            cluster.controller.start,
+            cluster.controller.first_ordinal,
             cluster.controller.deletes_claims
         ),
         (3, 0, true)
     );
     match &cluster.engine {
-        Engine::Galera(galera) => assert!((0..3).all(|ordinal| galera.serves(ordinal))),
-        _ => assert!(!cluster.as_replication().takes_no_writes()),
+        ClusterEngine::Galera(galera) => assert!((0..3).all(|ordinal| galera.is_serving(ordinal))),
+        _ => assert!(!cluster.as_replication().has_no_writable_server()),
     }
-    let replaced = cluster.databases.hold != "newer rows";
-    let (backups, count) = (&world.backups, if replaced { 3 } else { 0 });
+    let replaced = cluster.databases.content != "newer rows";
+    let backups = &world.backups;
+    let count = if replaced { 3 } else { 0 };
     assert_eq!(
-        (backups.replaced.len(), backups.claims.len()),
+        (
+            backups.replaced_ordinals.len(),
+            backups.restore_claims.len()
+        ),
         (count, count),
         "{:?}",
-        backups.claims.keys()
+        backups.restore_claims.keys()
     );
     assert_eq!(
         backups.archives.values().collect::<Vec<_>>(),
@@ -77,8 +82,9 @@ fn is_replaced(shared: &Shared) -> bool {
 #[tokio::test]
 async fn a_galera_cluster_gets_the_files_and_a_new_state_uuid() {
     let world = backed_up(true, "all rows").await;
-    let uuid = || world.lock().cluster("db").as_galera().position(2)[..36].to_owned();
-    let (before, server) = (uuid(), serve(&world, &Fates::default()).await);
+    let uuid = || world.lock().cluster("db").as_galera().recovered_position(2)[..36].to_owned();
+    let before = uuid();
+    let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!("galera", played(&server, RESTORE, 0).await.stdout);
     assert!(is_replaced(&world));
     assert_ne!(uuid(), before);
@@ -115,9 +121,9 @@ async fn a_restore_that_dies_after_any_change_is_aborted_or_else_resumed() {
             }
             is_replaced(&world)
         };
-        let replaced: Vec<bool> = stream::iter(points(fates.count()))
+        let replaced: Vec<bool> = stream::iter(interruption_points(fates.count()))
             .map(cut)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect()
             .await;
         assert!(
@@ -131,12 +137,12 @@ async fn a_restore_that_dies_after_any_change_is_aborted_or_else_resumed() {
 async fn partly_replaced_data_is_not_started_by_an_abort_and_can_be_restored_again() {
     let world = backed_up(false, "all rows").await;
     let inner = world.clone();
-    let dying = Server::start(move |request| {
-        let is_dead = !inner.lock().backups.replaced.is_empty();
+    let dying = FakeApiServer::start(move |request| {
+        let is_dead = !inner.lock().backups.replaced_ordinals.is_empty();
         if is_dead {
-            Answer::error(401, "Unauthorized")
+            FakeResponse::error(401, "Unauthorized")
         } else {
-            inner.answer(request)
+            inner.respond(request)
         }
     });
     run_quickly(&dying.await, RESTORE).await;
@@ -157,7 +163,7 @@ async fn partly_replaced_data_is_not_started_by_an_abort_and_can_be_restored_aga
             .lock()
             .cluster("db")
             .as_replication()
-            .takes_no_writes()
+            .has_no_writable_server()
     );
 }
 
@@ -168,7 +174,7 @@ async fn files_that_another_pod_mounts_are_not_replaced() {
         .lock()
         .cluster("db")
         .volumes
-        .guests
+        .guest_pods
         .extend([("rescue".to_owned(), "data-db-1".to_owned())]);
     let run = played(&serve(&world, &Fates::default()).await, RESTORE, 1).await;
     assert!(run.stderr.contains("rescue"), "{}", run.stderr);

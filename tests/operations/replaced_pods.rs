@@ -8,34 +8,34 @@ const RESTART: &[&str] = &["restart", "db", "-y"];
 
 /// db-0 is writable, and its pod shows a configuration that starts it writable. The configuration
 /// of its next pod says `read_only=1`.
-fn reconfigured(replicas: u32) -> Shared {
-    let mut cluster = Cluster::replication("shop", "db", replicas)
-        .controlled(true)
-        .led_by(0);
+fn reconfigured(replicas: u32) -> SharedWorld {
+    let mut cluster = SimCluster::replication("shop", "db", replicas)
+        .with_controller(true)
+        .with_primary(0);
     cluster.member(0).starts_read_only = Some(false);
     cluster.member(0).next_starts_read_only = Some(true);
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
-fn is_writable(world: &Shared, ordinal: u32) -> bool {
+fn is_writable(world: &SharedWorld, ordinal: u32) -> bool {
     let mut world = world.lock();
     let server = world.cluster("db").as_replication().server(ordinal);
-    server.running && !server.read_only
+    server.is_running && !server.read_only
 }
 
 /// Runs a command whose connection is lost as soon as the pod of `ordinal` is being replaced.
-async fn interrupt_at_replacement(world: &Shared, args: &[&str], ordinal: u32) {
+async fn interrupt_at_replacement(world: &SharedWorld, args: &[&str], ordinal: u32) {
     let shared = world.clone();
-    let dying = Server::start(move |request| {
+    let dying = FakeApiServer::start(move |request| {
         let is_replaced = {
             let mut world = shared.lock();
             let cluster = world.cluster("db");
-            cluster.is_leaving(ordinal) || cluster.member(ordinal).remade > 0
+            cluster.is_terminating(ordinal) || cluster.member(ordinal).pod_recreations > 0
         };
         if is_replaced {
-            Answer::error(401, "Unauthorized")
+            FakeResponse::error(401, "Unauthorized")
         } else {
-            shared.answer(request)
+            shared.respond(request)
         }
     });
     run_quickly(&dying.await, args).await;
@@ -77,7 +77,7 @@ async fn a_primary_that_is_being_replaced_is_writable_after_resume_and_abort() {
             "{args:?} of {replicas}, {then:?}: {}",
             run.stderr
         );
-        assert!(world.lock().cluster("db").member(0).remade > 0);
+        assert!(world.lock().cluster("db").member(0).pod_recreations > 0);
     };
     futures::future::join_all(cases.map(run)).await;
 }
@@ -86,13 +86,17 @@ async fn a_primary_that_is_being_replaced_is_writable_after_resume_and_abort() {
 async fn a_replica_that_does_not_reconnect_does_not_keep_the_primary_read_only() {
     let world = reconfigured(3);
     let shared = world.clone();
-    let server = Server::start(move |request| {
-        if shared.lock().cluster("db").member(0).remade > 0 {
-            shared.lock().cluster("db").as_replication().stop_thread(2);
+    let server = FakeApiServer::start(move |request| {
+        if shared.lock().cluster("db").member(0).pod_recreations > 0 {
+            shared
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .stop_sql_thread(2);
             // As a start script that runs GRANT does.
             shared.lock().cluster("db").as_replication().write(0, 1);
         }
-        shared.answer(request)
+        shared.respond(request)
     })
     .await;
 
@@ -126,7 +130,7 @@ async fn a_primary_that_was_read_only_before_stays_so_and_the_result_says_it() {
 }
 
 /// The pods were labelled by hand; db-1 is the primary.
-fn labelled() -> Shared {
+fn labelled() -> SharedWorld {
     let world = second_leads(true);
     for (ordinal, role) in (0..).zip(["replica", "primary", "replica"]) {
         world.lock().cluster("db").member(ordinal).role = Some(role.to_owned());
@@ -134,7 +138,7 @@ fn labelled() -> Shared {
     world
 }
 
-fn roles(world: &Shared) -> Vec<String> {
+fn roles(world: &SharedWorld) -> Vec<String> {
     let role = |ordinal| world.lock().cluster("db").member(ordinal).role.clone();
     (0..3)
         .map(|ordinal| role(ordinal).unwrap_or_default())
@@ -155,7 +159,7 @@ async fn every_replaced_pod_gets_its_role_label_back() {
     let run = async |(args, expected): (&[&str], [&str; 3])| {
         let world = labelled();
         let run = played(&serve(&world, &Fates::default()).await, args, 0).await;
-        assert!(world.lock().cluster("db").member(2).remade > 0);
+        assert!(world.lock().cluster("db").member(2).pod_recreations > 0);
         assert_eq!(roles(&world), expected, "{args:?}: {}", run.stderr);
     };
     futures::future::join_all(cases.map(run)).await;
@@ -167,6 +171,6 @@ async fn an_abort_waits_for_the_new_pod_and_labels_it() {
     interrupt_at_replacement(&world, RESTART, 2).await;
 
     played(&serve(&world, &Fates::default()).await, ABORT, 0).await;
-    assert!(world.lock().cluster("db").member(2).remade > 0);
+    assert!(world.lock().cluster("db").member(2).pod_recreations > 0);
     assert_eq!(roles(&world), ["replica", "primary", "replica"]);
 }

@@ -1,18 +1,18 @@
-//! `rebuild` of a replica: a complete copy is stored beside the old data before that is deleted, and no server runs while it is
-//! replaced.
+//! `rebuild` of a replica: a complete copy is stored beside the old data before that is deleted,
+//! and no server runs while it is replaced.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::primary_move::{second_leads, stands, with};
 use super::upgrade::{OLD, one_line};
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
 
 const REBUILD: &[&str] = &["rebuild", "db-2", "-y"];
 
 /// db-2 has stopped at an error that does not go away by itself.
-fn broken() -> Shared {
+fn broken() -> SharedWorld {
     let world = second_leads(true);
     {
         let mut world = world.lock();
@@ -33,7 +33,7 @@ async fn a_replica_gets_a_copy_of_another_one_or_of_the_primary() {
     let world = broken();
     let server = serve(&world, &Fates::default()).await;
     let dry = played(&server, &["rebuild", "db-2", "--dry-run=server"], 0).await;
-    insta::assert_snapshot!("rebuild_replica_dry_run", dry.text(&server));
+    insta::assert_snapshot!("rebuild_replica_dry_run", dry.snapshot_text(&server));
     let run = played(&server, REBUILD, 0).await;
     assert_eq!(stands(&world), with(OLD, 1), "{}", run.stderr);
     assert!(
@@ -43,14 +43,14 @@ async fn a_replica_gets_a_copy_of_another_one_or_of_the_primary() {
         run.stdout
     );
     assert_eq!(
-        world.lock().cluster("db").seeding.given[&2],
+        world.lock().cluster("db").seeding.donor_by_ordinal[&2],
         0,
         "a replica spares the primary"
     );
 
-    let world = World::with([Cluster::replication("shop", "db", 2)
-        .controlled(true)
-        .led_by(1)]);
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 2)
+        .with_controller(true)
+        .with_primary(1)]);
     world.lock().cluster("db").crash_loop(0);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["rebuild", "db-0", "-y"], 5).await;
@@ -67,7 +67,7 @@ async fn a_replica_gets_a_copy_of_another_one_or_of_the_primary() {
     .await;
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    assert_eq!(cluster.seeding.given[&0], 1);
+    assert_eq!(cluster.seeding.donor_by_ordinal[&0], 1);
     let replication = cluster.as_replication();
     assert_eq!(
         replication.variables(0)["gtid_slave_pos"],
@@ -78,7 +78,11 @@ async fn a_replica_gets_a_copy_of_another_one_or_of_the_primary() {
 #[tokio::test]
 async fn what_only_the_replica_has_is_named_first_and_the_primary_is_none() {
     let world = second_leads(true);
-    world.lock().cluster("db").as_replication().stop_thread(2);
+    world
+        .lock()
+        .cluster("db")
+        .as_replication()
+        .stop_sql_thread(2);
     world.lock().cluster("db").as_replication().write(2, 3);
     let server = serve(&world, &Fates::default()).await;
     for (args, code, why) in [
@@ -104,13 +108,13 @@ async fn what_only_the_replica_has_is_named_first_and_the_primary_is_none() {
 }
 
 /// The node with the volume of db-2 is gone; the others are as they were.
-fn without_node(mut cluster: Cluster) -> Shared {
-    cluster.as_replication().server(2).running = false;
-    cluster.member(2).pod = Pod::Pending(
+fn without_node(mut cluster: SimCluster) -> SharedWorld {
+    cluster.as_replication().server(2).is_running = false;
+    cluster.member(2).pod = PodState::Pending(
         "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.",
     );
     cluster.member(2).claim_node = Some("n3");
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     world.lock().nodes.remove("n3");
     world
 }
@@ -119,9 +123,9 @@ fn without_node(mut cluster: Cluster) -> Shared {
 async fn a_replica_whose_volume_is_lost_gets_a_copy_in_a_new_one() {
     for ordered in [false, true] {
         let world = without_node(
-            Cluster::replication("shop", "db", 3)
-                .controlled(ordered)
-                .led_by(1),
+            SimCluster::replication("shop", "db", 3)
+                .with_controller(ordered)
+                .with_primary(1),
         );
         let server = serve(&world, &Fates::default()).await;
         let plain = played(&server, REBUILD, 5).await;
@@ -134,20 +138,21 @@ async fn a_replica_whose_volume_is_lost_gets_a_copy_in_a_new_one() {
         );
         let run = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 0).await;
         assert_eq!(stands(&world), with(OLD, 1), "{}", run.stderr);
-        assert_eq!(world.lock().cluster("db").member(2).claims_remade, 1);
+        assert_eq!(world.lock().cluster("db").member(2).claim_recreations, 1);
         assert!(!unfinished(&world));
         if !ordered {
             insta::assert_snapshot!(
                 "rebuild_replica_new_volume",
-                without_waits(&run.text(&server))
+                without_waits(&run.snapshot_text(&server))
             );
         }
     }
-    // Of the two other servers only the primary is left, which does not know the replication account.
-    let mut two = Cluster::replication("shop", "db", 3)
-        .controlled(false)
-        .led_by(1);
-    two.as_replication().stop_thread(0);
+    // Of the two other servers only the primary is left, which does not know the replication
+    // account.
+    let mut two = SimCluster::replication("shop", "db", 3)
+        .with_controller(false)
+        .with_primary(1);
+    two.as_replication().stop_sql_thread(0);
     let world = without_node(two);
     let server = serve(&world, &Fates::default()).await;
     let told = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 5).await;
@@ -218,19 +223,19 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
         } else {
             run
         };
-        assert_eq!(run.exit, 0, "{said}\n{}{}", run.stdout, run.stderr);
+        assert_eq!(run.exit_code, 0, "{said}\n{}{}", run.stdout, run.stderr);
     }
     assert!(!unfinished(&world), "something is left: {said}");
     let now = stands(&world);
     let mut world = world.lock();
     let cluster = world.cluster("db");
     assert!(
-        cluster.seeding.parked.is_empty() && cluster.seeding.copies.is_empty(),
+        cluster.seeding.parked_pods.is_empty() && cluster.seeding.staged_copies.is_empty(),
         "a copy or a pod is left: {said}"
     );
     let is_old = now.sources[2] == "db-1, stopped";
     assert!(
-        now.sources[2] == "db-1" || (is_old && way == ABORT) || first.exit != 0 && is_old,
+        now.sources[2] == "db-1" || (is_old && way == ABORT) || first.exit_code != 0 && is_old,
         "{now:?}\n{said}"
     );
 }
@@ -247,13 +252,13 @@ async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
         (Fate::Never, RESUME),
     ];
     let cuts = ways.into_iter().flat_map(|(fate, way)| {
-        points(fates.count())
+        interruption_points(fates.count())
             .into_iter()
             .map(move |number| (number, fate, way))
     });
     let cuts = cuts.map(|(number, fate, way)| cut(Of::Changes, number, fate, way));
     stream::iter(cuts)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect::<Vec<()>>()
         .await;
 }

@@ -4,8 +4,8 @@
 use super::primary_move::{second_leads, stands, with};
 use super::upgrade::{OLD, UPGRADE, one_line};
 use super::*;
-use crate::support::world::replication::Behind;
-use crate::support::world::seeding::SECRET;
+use crate::support::world::replication::LaggingReplica;
+use crate::support::world::seeding::REPLICATION_PASSWORD;
 
 const SWITCHOVER: &[&str] = &["switchover", "db", "--to", "db-0", "-y"];
 
@@ -26,7 +26,7 @@ async fn a_login_that_would_fail_is_found_before_anything_is_changed() {
             "{message}"
         );
         assert!(
-            message.contains("ERROR 1045") && !message.contains(SECRET),
+            message.contains("ERROR 1045") && !message.contains(REPLICATION_PASSWORD),
             "{message}"
         );
         assert_eq!(stands(&world), with(OLD, 1));
@@ -38,7 +38,7 @@ async fn a_login_that_would_fail_is_found_before_anything_is_changed() {
 async fn a_login_that_fails_after_the_confirmation_does_not_stop_the_writes() {
     let world = second_leads(true);
     let shared = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         if unfinished(&shared) {
             shared.lock().cluster("db").seeding.denied_clients = [1].into();
         }
@@ -47,9 +47,9 @@ async fn a_login_that_fails_after_the_confirmation_does_not_stop_the_writes() {
                 .lock()
                 .cluster("db")
                 .as_replication()
-                .takes_no_writes()
+                .has_no_writable_server()
         );
-        shared.answer(request)
+        shared.respond(request)
     })
     .await;
 
@@ -103,7 +103,7 @@ async fn a_certificate_without_a_usable_name_is_refused() {
 #[tokio::test]
 async fn a_timeout_and_the_abort_after_it_say_which_server_accepts_writes() {
     let world = second_leads(true);
-    world.lock().cluster("db").as_replication().behind = Some(Behind {
+    world.lock().cluster("db").as_replication().lagging_replica = Some(LaggingReplica {
         ordinal: 2,
         error: Some((1062, "Duplicate entry")),
     });

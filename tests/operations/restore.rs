@@ -7,25 +7,25 @@ use futures::stream::{self, StreamExt as _};
 use tempfile::TempDir;
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::program::{Run, run_with};
-use crate::support::world::tables::{Scratch, dump_of};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::program::{RunOutput, run_with_stdin};
+use crate::support::world::tables::{ScratchDatabases, render_dump};
 
 /// A cluster with "newer rows", and the file `dump` with "older rows".
 struct Scene {
-    world: Shared,
+    world: SharedWorld,
     folder: TempDir,
 }
 
 impl Scene {
     fn new() -> Self {
-        let mut cluster = Cluster::replication("shop", "db", 3).controlled(false);
-        "newer rows".clone_into(&mut cluster.databases.hold);
+        let mut cluster = SimCluster::replication("shop", "db", 3).with_controller(false);
+        "newer rows".clone_into(&mut cluster.databases.content);
         let scene = Self {
-            world: World::with([cluster]),
+            world: World::with_clusters([cluster]),
             folder: tempfile::tempdir().unwrap(),
         };
-        fs::write(scene.path("dump"), dump_of("shop", "older rows")).unwrap();
+        fs::write(scene.path("dump"), render_dump("shop", "older rows")).unwrap();
         scene
     }
 
@@ -33,8 +33,9 @@ impl Scene {
         self.folder.path().join(name).to_str().unwrap().to_owned()
     }
 
-    async fn restore(&self, server: &Server, from: &str, save_to: &str) -> Run {
-        let (from, save_to) = (self.path(from), self.path(save_to));
+    async fn restore(&self, server: &FakeApiServer, from: &str, save_to: &str) -> RunOutput {
+        let from = self.path(from);
+        let save_to = self.path(save_to);
         run_quickly(
             server,
             &[
@@ -55,9 +56,9 @@ impl Scene {
         assert!(!unfinished(&self.world));
         let mut world = self.world.lock();
         let cluster = world.cluster("db");
-        assert!(!cluster.as_replication().takes_no_writes());
+        assert!(!cluster.as_replication().has_no_writable_server());
         assert!(cluster.databases.scratch.databases.is_empty());
-        cluster.databases.hold.clone()
+        cluster.databases.content.clone()
     }
 }
 
@@ -75,7 +76,7 @@ async fn what_was_replaced_can_be_restored_as_well() {
     );
     assert_eq!(scene.rows(), "older rows");
 
-    assert_eq!(scene.restore(&server, "before", "again").await.exit, 0);
+    assert_eq!(scene.restore(&server, "before", "again").await.exit_code, 0);
     assert_eq!(scene.rows(), "newer rows");
 }
 
@@ -89,7 +90,7 @@ async fn a_dump_that_the_server_rejects_changes_nothing() {
         .await;
 
     let words = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(run.exit, 1);
+    assert_eq!(run.exit_code, 1);
     assert!(words.contains("is full; nothing was changed"), "{words}");
     assert_eq!(scene.rows(), "newer rows");
 }
@@ -109,7 +110,7 @@ async fn a_load_in_place_that_stops_halfway_is_aborted_or_resumed() {
 
         let run = scene.restore(&server, "dump", "before").await;
         let words = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert_eq!(run.exit, 1);
+        assert_eq!(run.exit_code, 1);
         for part in [
             "in place, because replication filters",
             "is full",
@@ -163,10 +164,12 @@ async fn a_restore_that_dies_after_any_change_is_resumed_or_aborted() {
             "{number}"
         );
     };
-    let cuts = points(fates.count())
+    let cuts = interruption_points(fates.count())
         .into_iter()
         .flat_map(|number| [(number, RESUME), (number, ABORT)]);
-    stream::iter(cuts).for_each_concurrent(AT_ONCE, cut).await;
+    stream::iter(cuts)
+        .for_each_concurrent(CONCURRENT_RUNS, cut)
+        .await;
 }
 
 #[tokio::test]
@@ -175,25 +178,25 @@ async fn a_primary_that_lacks_the_swap_gets_it_before_the_restore_ends() {
     let world = scene.world.clone();
     let has_failed_over = Arc::new(AtomicBool::new(false));
     let once = Arc::clone(&has_failed_over);
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         let begun = world
             .lock()
             .config_maps
-            .kept("kubectl-mariadb.db", "current")["memo"]["staging"]["begun"]
+            .json_value("kubectl-mariadb.db", "current")["memo"]["staging"]["begun"]
             .clone();
         if begun == "finish" && !once.swap(true, Ordering::SeqCst) {
             let mut world = world.lock();
             let databases = &mut world.cluster("db").databases;
-            databases.scratch = Scratch::default();
-            "newer rows".clone_into(&mut databases.hold);
+            databases.scratch = ScratchDatabases::default();
+            "newer rows".clone_into(&mut databases.content);
         }
-        world.answer(request)
+        world.respond(request)
     });
 
     let run = scene.restore(&server.await, "dump", "before").await;
 
     assert!(has_failed_over.load(Ordering::SeqCst));
-    assert_eq!(run.exit, 0, "{}", run.stderr);
+    assert_eq!(run.exit_code, 0, "{}", run.stderr);
     assert_eq!(scene.rows(), "older rows");
 }
 
@@ -203,16 +206,17 @@ async fn a_dry_run_of_stdin_shows_the_plan_and_leaves_no_file() {
     let server = scene.world.serve().await;
     let save_to = scene.path("before");
     let args = ["restore", "db", "--from", "-", "--save-to", &save_to];
-    let dump = dump_of("shop", "older rows");
+    let dump = render_dump("shop", "older rows");
 
-    let unconfirmed = run_with(&server, &args, &dump).await;
-    assert_eq!(unconfirmed.exit, 2, "{}", unconfirmed.stderr);
-    let planned = run_with(&server, &[&args[..], &["--dry-run=client"]].concat(), &dump).await;
+    let unconfirmed = run_with_stdin(&server, &args, &dump).await;
+    assert_eq!(unconfirmed.exit_code, 2, "{}", unconfirmed.stderr);
+    let planned =
+        run_with_stdin(&server, &[&args[..], &["--dry-run=client"]].concat(), &dump).await;
 
     assert!(
         planned.stdout.contains("In shop, the restore replaces t."),
         "{}",
-        planned.text(&server)
+        planned.snapshot_text(&server)
     );
     assert_eq!(fs::read_dir(scene.folder.path()).unwrap().count(), 1);
     assert_eq!(scene.rows(), "newer rows");

@@ -1,12 +1,12 @@
-//! `scale`, whole: members are added and removed one at a time, volumes are kept, and no server starts on a volume that was not
-//! read.
+//! `scale`, whole: members are added and removed one at a time, volumes are kept, and no server
+//! starts on a volume that was not read.
 
 use futures::stream::{self, StreamExt as _};
 use serde_json::json;
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
 
 const TO_5: &[&str] = &["scale", "db", "--replicas", "5", "-y"];
 const TO_3: &[&str] = &["scale", "db", "--replicas", "3", "-y"];
@@ -19,39 +19,39 @@ fn of(replicas: u32, deletes: bool) -> Standing {
     (replicas, 0, deletes, vec![(0..replicas).collect()])
 }
 
-fn grown() -> Cluster {
-    Cluster::galera("shop", "db", 5).controlled(false)
+fn grown() -> SimCluster {
+    SimCluster::galera("shop", "db", 5).with_controller(false)
 }
 
 /// Three members, and the volumes of two that have left.
-fn shrunk() -> Cluster {
+fn shrunk() -> SimCluster {
     let mut cluster = grown();
     cluster.scale(3);
     cluster
 }
 
 /// How often each member got an SST.
-fn copies(world: &Shared) -> Vec<u32> {
+fn copies(world: &SharedWorld) -> Vec<u32> {
     let mut world = world.lock();
     let galera = world.cluster("db").as_galera();
-    (0..5).map(|ordinal| galera.copies(ordinal)).collect()
+    (0..5).map(|ordinal| galera.sst_count(ordinal)).collect()
 }
 
 /// How often the pods of the members that stay were recreated.
-fn remade(world: &Shared) -> [u32; 3] {
+fn remade(world: &SharedWorld) -> [u32; 3] {
     let mut world = world.lock();
-    [0, 1, 2].map(|ordinal| world.cluster("db").member(ordinal).remade)
+    [0, 1, 2].map(|ordinal| world.cluster("db").member(ordinal).pod_recreations)
 }
 
 /// Without what was waited for, which differs from run to run.
-fn told(run: &Run, server: &Server) -> String {
-    without_waits(&run.text(server))
+fn told(run: &RunOutput, server: &FakeApiServer) -> String {
+    without_waits(&run.snapshot_text(server))
 }
 
 #[tokio::test]
 async fn members_come_and_go_one_by_one_and_volumes_stay() {
     for ordered in [false, true] {
-        let world = World::with([cluster(ordered)]);
+        let world = World::with_clusters([cluster(ordered)]);
         let server = serve(&world, &Fates::default()).await;
         let out = played(&server, TO_5, 0).await;
         assert_eq!(
@@ -73,7 +73,7 @@ async fn members_come_and_go_one_by_one_and_volumes_stay() {
             played(&server, TO_1, 0).await.stdout,
             "db has 1 member already: there is nothing to do\n"
         );
-        world.lock().cluster("db").controller.prunes = true;
+        world.lock().cluster("db").controller.allows_claim_deletion = true;
         played(
             &server,
             &["scale", "db", "--replicas", "3", "--prune-pvcs", "-y"],
@@ -84,11 +84,11 @@ async fn members_come_and_go_one_by_one_and_volumes_stay() {
             (standing(&world), copies(&world)),
             (of(3, false), vec![0, 1, 1, 1, 1])
         );
-        assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
+        assert!(!unfinished(&world) && world.lock().helpers.job_names().is_empty());
         if !ordered {
             insta::assert_snapshot!("scaled_out", told(&out, &server));
             insta::assert_snapshot!("scaled_in", told(&back, &server));
-            insta::assert_snapshot!("scale_stale", refused.text(&server));
+            insta::assert_snapshot!("scale_stale", refused.snapshot_text(&server));
             insta::assert_snapshot!("scale_reused", told(&reused, &server));
         }
     }
@@ -99,7 +99,7 @@ async fn a_set_that_deletes_volumes_deletes_none_and_is_the_same_afterwards() {
     for (ordered, args, after) in [(true, TO_1, 1), (false, TO_1, 1), (false, TO_5, 5)] {
         let mut deleting = cluster(ordered);
         deleting.controller.deletes_claims = true;
-        let world = World::with([deleting]);
+        let world = World::with_clusters([deleting]);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, args, 0).await;
         assert_eq!(standing(&world), of(after, true), "{}", run.stderr);
@@ -111,13 +111,13 @@ async fn a_set_that_deletes_volumes_deletes_none_and_is_the_same_afterwards() {
 
 #[tokio::test]
 async fn what_is_refused_says_what_to_do() {
-    let world = World::with([cluster(false)]);
+    let world = World::with_clusters([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "scale_to_zero",
         played(&server, &["scale", "db", "--replicas", "0", "-y"], 5)
             .await
-            .text(&server)
+            .snapshot_text(&server)
     );
     let args = &[
         "scale",
@@ -130,7 +130,7 @@ async fn what_is_refused_says_what_to_do() {
     ];
     insta::assert_snapshot!(
         "scale_current",
-        played(&server, args, 5).await.text(&server)
+        played(&server, args, 5).await.snapshot_text(&server)
     );
     assert_eq!(
         played(&server, TO_3, 0).await.stdout,
@@ -147,7 +147,7 @@ async fn what_is_refused_says_what_to_do() {
     ];
     insta::assert_snapshot!(
         "scale_dry_run",
-        played(&server, expected, 0).await.text(&server)
+        played(&server, expected, 0).await.snapshot_text(&server)
     );
     played(
         &server,
@@ -177,29 +177,33 @@ async fn what_is_refused_says_what_to_do() {
 
     let mut broken = cluster(false);
     broken.as_galera().disconnect(1);
-    let broken = World::with([broken]);
+    let broken = World::with_clusters([broken]);
     let server = serve(&broken, &Fates::default()).await;
     insta::assert_snapshot!(
         "scale_not_whole",
         told(&played(&server, TO_1, 5).await, &server)
     );
 
-    let operated = World::with([Cluster::galera("shop", "db", 3)
-        .controlled(false)
-        .operated()]);
+    let operated = World::with_clusters([SimCluster::galera("shop", "db", 3)
+        .with_controller(false)
+        .with_active_operator()]);
     let server = serve(&operated, &Fates::default()).await;
     insta::assert_snapshot!(
         "scale_operated",
-        played(&server, TO_5, 5).await.text(&server)
+        played(&server, TO_5, 5).await.snapshot_text(&server)
     );
-    let single = World::with([Cluster::replication("shop", "db", 1)]);
+    let single = World::with_clusters([SimCluster::replication("shop", "db", 1)]);
     let server = single.serve().await;
-    insta::assert_snapshot!("scale_single", played(&server, TO_3, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "scale_single",
+        played(&server, TO_3, 5).await.snapshot_text(&server)
+    );
 }
 
 #[tokio::test]
 async fn a_replica_leaves_and_the_primary_stays() {
-    let world = World::with([Cluster::replication("shop", "db", 3).controlled(true)]);
+    let world =
+        World::with_clusters([SimCluster::replication("shop", "db", 3).with_controller(true)]);
     let server = world.serve().await;
     let run = played(&server, &["scale", "db", "--replicas", "2", "-y"], 0).await;
     insta::assert_snapshot!("scale_replica_in", told(&run, &server));
@@ -208,7 +212,7 @@ async fn a_replica_leaves_and_the_primary_stays() {
         let cluster = world.cluster("db");
         assert!(
             cluster.replicas == 2
-                && cluster.members[&2].pod == Pod::Absent
+                && cluster.members[&2].pod == PodState::Absent
                 && cluster.members[&2].has_claim
         );
     }
@@ -221,7 +225,7 @@ async fn a_replica_leaves_and_the_primary_stays() {
     {
         let mut world = world.lock();
         let cluster = world.cluster("db");
-        cluster.as_replication().follow(0, 1);
+        cluster.as_replication().set_source(0, 1);
         let primary = cluster.as_replication().server(1);
         (primary.channel, primary.read_only) = (None, false);
         cluster.as_replication().server(0).read_only = true;
@@ -237,9 +241,9 @@ async fn a_replica_leaves_and_the_primary_stays() {
 #[tokio::test]
 async fn what_a_volume_holds_more_is_not_erased() {
     let mut foreign = shrunk();
-    foreign.as_galera().put_foreign(4, 7);
-    let world = World::with([foreign]);
-    world.lock().cluster("db").controller.prunes = true;
+    foreign.as_galera().set_foreign_history(4, 7);
+    let world = World::with_clusters([foreign]);
+    world.lock().cluster("db").controller.allows_claim_deletion = true;
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "scale_foreign",
@@ -265,7 +269,7 @@ async fn what_a_volume_holds_more_is_not_erased() {
     );
 
     let mut ahead = shrunk();
-    let state = ahead.as_galera().grastate(4);
+    let state = ahead.as_galera().grastate_file(4);
     let seqno = state
         .lines()
         .find(|line| line.starts_with("seqno:"))
@@ -273,8 +277,8 @@ async fn what_a_volume_holds_more_is_not_erased() {
         .to_owned();
     ahead
         .as_galera()
-        .put_grastate(4, &state.replace(&seqno, "seqno: 4000"));
-    let world = World::with([ahead]);
+        .write_grastate(4, &state.replace(&seqno, "seqno: 4000"));
+    let world = World::with_clusters([ahead]);
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "scale_ahead",
@@ -294,8 +298,8 @@ async fn positions_that_are_not_in_the_files_are_recovered() {
     killed.as_galera().kill(&[4]);
     killed.as_galera().write(0, 3);
     killed.scale(3);
-    killed.member(4).pod = Pod::Absent;
-    let world = World::with([killed]);
+    killed.member(4).pod = PodState::Absent;
+    let world = World::with_clusters([killed]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, REUSE, 0).await;
     let kinds: Vec<String> = world
@@ -314,8 +318,8 @@ async fn positions_that_are_not_in_the_files_are_recovered() {
 
 #[tokio::test]
 async fn replicas_is_set_back_when_a_new_pod_cannot_be_scheduled() {
-    let world = World::with([cluster(false)]);
-    world.lock().cluster("db").controller.no_room = Some(4);
+    let world = World::with_clusters([cluster(false)]);
+    world.lock().cluster("db").controller.unschedulable_ordinal = Some(4);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &[TO_5, &["--timeout", "4s"]].concat(), 6).await;
     let words = run.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -333,26 +337,31 @@ async fn replicas_is_set_back_when_a_new_pod_cannot_be_scheduled() {
         back.stdout
     );
 
-    let world = World::with([cluster(true)]);
-    world.lock().cluster("db").controller.no_room = Some(3);
+    let world = World::with_clusters([cluster(true)]);
+    world.lock().cluster("db").controller.unschedulable_ordinal = Some(3);
     let server = serve(&world, &Fates::default()).await;
     played(&server, &[TO_5, &["--timeout", "4s"]].concat(), 6).await;
-    world.lock().cluster("db").controller.no_room = None;
+    world.lock().cluster("db").controller.unschedulable_ordinal = None;
     played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), of(5, false));
 }
 
 #[tokio::test]
 async fn a_new_member_that_bootstraps_a_second_cluster_is_stopped_at_once() {
-    let world = World::with([cluster(false)]);
-    world.lock().cluster("db").controller.stray = Some(4);
+    let world = World::with_clusters([cluster(false)]);
+    world.lock().cluster("db").controller.stray_bootstrapper = Some(4);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_5, 5).await;
     assert!(run.stdout.contains("MDB717"), "{}", run.stdout);
     assert_eq!(standing(&world).0, 4);
     let (server, _) = (
         serve(&world, &Fates::default()).await,
-        world.lock().cluster("db").controller.stray.take(),
+        world
+            .lock()
+            .cluster("db")
+            .controller
+            .stray_bootstrapper
+            .take(),
     );
     played(&server, ABORT, 0).await;
     assert_eq!(standing(&world), of(3, false));
@@ -361,17 +370,17 @@ async fn a_new_member_that_bootstraps_a_second_cluster_is_stopped_at_once() {
 /// Another client changes the number of replicas in the middle.
 #[tokio::test]
 async fn a_number_from_outside_is_not_overwritten() {
-    let world = World::with([cluster(false)]);
+    let world = World::with_clusters([cluster(false)]);
     let outside = world.clone();
-    let server = Server::start(move |request| {
-        let answer = outside.answer(request);
+    let server = FakeApiServer::start(move |request| {
+        let answer = outside.respond(request);
         let mut world = outside.lock();
         let cluster = world.cluster("db");
         if cluster.replicas == 4
             && cluster
                 .members
                 .get(&3)
-                .is_some_and(|member| member.pod != Pod::Absent)
+                .is_some_and(|member| member.pod != PodState::Absent)
         {
             cluster.scale_from_outside(6);
         }
@@ -386,22 +395,22 @@ async fn a_number_from_outside_is_not_overwritten() {
 
 /// A world, the command that runs in it, and the number of members before and after.
 struct Play {
-    world: fn() -> Shared,
+    world: fn() -> SharedWorld,
     args: &'static [&'static str],
     before: u32,
     after: u32,
     deletes: bool,
 }
 
-fn deleting(mut cluster: Cluster) -> Shared {
+fn deleting(mut cluster: SimCluster) -> SharedWorld {
     cluster.controller.deletes_claims = true;
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
-fn pruning() -> Shared {
+fn pruning() -> SharedWorld {
     let mut cluster = shrunk();
-    cluster.controller.prunes = true;
-    World::with([cluster])
+    cluster.controller.allows_claim_deletion = true;
+    World::with_clusters([cluster])
 }
 
 const PLAYS: [Play; 4] = [
@@ -420,7 +429,7 @@ const PLAYS: [Play; 4] = [
         deletes: true,
     },
     Play {
-        world: || World::with([shrunk()]),
+        world: || World::with_clusters([shrunk()]),
         args: REUSE,
         before: 3,
         after: 5,
@@ -444,7 +453,8 @@ impl Play {
         fates.count()
     }
 
-    /// Gives one of its changes this fate, and then resumes or aborts. Returns whether the set is as before.
+    /// Gives one of its changes this fate, and then resumes or aborts. Returns whether the set is
+    /// as before.
     async fn cut(&self, number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
         let cut = format!("{:?}, change {number} {fate:?}, then {way:?}", self.args);
         let world = (self.world)();
@@ -452,7 +462,8 @@ impl Play {
         let first = run_quickly(&server, self.args).await;
         drop(server);
         let server = serve(&world, &Fates::default()).await;
-        let (before, after) = (of(self.before, self.deletes), of(self.after, self.deletes));
+        let before = of(self.before, self.deletes);
+        let after = of(self.after, self.deletes);
         if !unfinished(&world) {
             let stands = standing(&world);
             assert!(
@@ -463,7 +474,7 @@ impl Play {
             return stands == before;
         }
         let run = run_quickly(&server, way).await;
-        let back = way == ABORT && run.exit == 0;
+        let back = way == ABORT && run.exit_code == 0;
         if back {
             assert_eq!(
                 standing(&world),
@@ -474,7 +485,7 @@ impl Play {
             );
         } else if way == ABORT {
             assert!(
-                run.exit == 5 && run.stdout.contains("MDB718"),
+                run.exit_code == 5 && run.stdout.contains("MDB718"),
                 "{cut}\n{}{}",
                 run.stdout,
                 run.stderr
@@ -482,7 +493,7 @@ impl Play {
             played(&server, RESUME, 0).await;
         } else {
             assert_eq!(
-                run.exit, 0,
+                run.exit_code, 0,
                 "{cut}\n{}{}{}",
                 first.stderr, run.stdout, run.stderr
             );
@@ -500,11 +511,15 @@ impl Play {
     async fn cut_everywhere(&self, fate: Fate, way: &'static [&'static str]) -> (usize, usize) {
         let changes = self.changes().await;
         assert!(changes > 4, "{:?}: {changes}", self.args);
-        let cuts = points(changes)
+        let cuts = interruption_points(changes)
             .into_iter()
             .map(|number| self.cut(number, fate, way));
-        let back: Vec<bool> = stream::iter(cuts).buffer_unordered(AT_ONCE).collect().await;
-        let (all, back) = (back.len(), back.into_iter().filter(|back| *back).count());
+        let back: Vec<bool> = stream::iter(cuts)
+            .buffer_unordered(CONCURRENT_RUNS)
+            .collect()
+            .await;
+        let all = back.len();
+        let back = back.into_iter().filter(|back| *back).count();
         (back, all - back)
     }
 }
@@ -529,7 +544,8 @@ async fn a_scale_that_dies_after_any_change_can_be_aborted_until_a_volume_is_del
     }
 }
 
-/// The plugin dies after each change in turn. Then the set is scaled up and down again: the volumes are other ones.
+/// The plugin dies after each change in turn. Then the set is scaled up and down again: the volumes
+/// are other ones.
 #[tokio::test]
 async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
     let cut = async |play: &Play, number: usize| {
@@ -548,7 +564,7 @@ async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
             cluster.scale_from_outside(5);
             for ordinal in [3, 4] {
                 let member = cluster.member(ordinal);
-                (member.has_claim, member.claims_remade) = (true, member.claims_remade + 1);
+                (member.has_claim, member.claim_recreations) = (true, member.claim_recreations + 1);
             }
             cluster.scale_from_outside(3);
             world.helpers.created.len()
@@ -558,15 +574,22 @@ async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
             "{:?} dies at change {number}\n{}{}",
             play.args, run.stdout, run.stderr
         );
-        assert_eq!((run.exit, standing(&world)), (0, of(5, false)), "{told}");
+        assert_eq!(
+            (run.exit_code, standing(&world)),
+            (0, of(5, false)),
+            "{told}"
+        );
         assert!(world.lock().helpers.created.len() > read, "{told}");
         true
     };
     for play in &PLAYS[2..] {
-        let cuts = points(play.changes().await)
+        let cuts = interruption_points(play.changes().await)
             .into_iter()
             .map(|number| cut(play, number));
-        let read: Vec<bool> = stream::iter(cuts).buffer_unordered(AT_ONCE).collect().await;
+        let read: Vec<bool> = stream::iter(cuts)
+            .buffer_unordered(CONCURRENT_RUNS)
+            .collect()
+            .await;
         let again = read.into_iter().filter(|again| *again).count();
         assert!(again > 0, "{:?}", play.args);
     }

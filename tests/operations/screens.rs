@@ -6,31 +6,33 @@ use super::*;
 async fn messages_of_stop_and_start() {
     let mut deleting = cluster(true);
     deleting.controller.deletes_claims = true;
-    let world = World::with([deleting]);
+    let world = World::with_clusters([deleting]);
     let server = serve(&world, &Fates::default()).await;
     insta::assert_snapshot!(
         "dry_run",
         played(&server, &["stop", "db", "--dry-run=server"], 0)
             .await
-            .text(&server)
+            .snapshot_text(&server)
     );
     insta::assert_snapshot!(
         "no_terminal",
-        played(&server, &["stop", "db"], 5).await.text(&server)
+        played(&server, &["stop", "db"], 5)
+            .await
+            .snapshot_text(&server)
     );
     insta::assert_snapshot!(
         "nothing_to_resume",
-        played(&server, RESUME, 0).await.text(&server)
+        played(&server, RESUME, 0).await.snapshot_text(&server)
     );
     insta::assert_snapshot!(
         "start_of_what_runs",
-        played(&server, START, 0).await.text(&server)
+        played(&server, START, 0).await.snapshot_text(&server)
     );
     let run = played(&server, STOP, 0).await;
     insta::assert_snapshot!("stopped", run.stdout);
     insta::assert_snapshot!(
         "stopped_twice",
-        played(&server, STOP, 0).await.text(&server)
+        played(&server, STOP, 0).await.snapshot_text(&server)
     );
     insta::assert_snapshot!(
         "show",

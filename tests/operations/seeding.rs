@@ -3,38 +3,38 @@
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
-use crate::support::world::seeding::{SECRET, Seeding};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
+use crate::support::world::seeding::{REPLICATION_PASSWORD, SeedingState};
 
 const TO_4: &[&str] = &["scale", "db", "--replicas", "4", "-y"];
 const TO_5: &[&str] = &["scale", "db", "--replicas", "5", "-y"];
 
 /// Three servers whose volumes are larger than the template says.
-fn three() -> Cluster {
-    let mut cluster = Cluster::replication("shop", "db", 3).controlled(true);
+fn three() -> SimCluster {
+    let mut cluster = SimCluster::replication("shop", "db", 3).with_controller(true);
     for ordinal in 0..3 {
         cluster.volumes.sizes.insert(ordinal, (2, 2));
     }
     // New volumes that stay unused are deleted again.
-    cluster.controller.prunes = true;
+    cluster.controller.allows_claim_deletion = true;
     cluster
 }
 
-fn going_wrong(seeding: Seeding) -> Shared {
+fn going_wrong(seeding: SeedingState) -> SharedWorld {
     let mut cluster = three();
     cluster.seeding = seeding;
-    World::with([cluster])
+    World::with_clusters([cluster])
 }
 
 /// How many servers run, and which ordinals have a volume.
-fn stands(world: &Shared) -> (usize, Vec<u32>) {
+fn stands(world: &SharedWorld) -> (usize, Vec<u32>) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     let runs = cluster
         .members
         .values()
-        .filter(|member| member.pod == (Pod::Running { ready: true }))
+        .filter(|member| member.pod == (PodState::Running { ready: true }))
         .count();
     (
         runs,
@@ -48,7 +48,7 @@ fn stands(world: &Shared) -> (usize, Vec<u32>) {
 }
 
 /// Every server has what the primary has, and takes no writes.
-fn follow(world: &Shared, replicas: u32) {
+fn follow(world: &SharedWorld, replicas: u32) {
     let mut world = world.lock();
     let engine = world.cluster("db").as_replication();
     let has = engine.variables(0)["gtid_binlog_pos"].clone();
@@ -64,24 +64,27 @@ fn follow(world: &Shared, replicas: u32) {
 
 #[tokio::test]
 async fn each_new_replica_starts_from_a_copy() {
-    let world = World::with([three()]);
+    let world = World::with_clusters([three()]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_5, 0).await;
     assert_eq!(stands(&world), (5, vec![0, 1, 2, 3, 4]));
     follow(&world, 5);
-    assert!(world.lock().helpers.alive().is_empty() && !unfinished(&world));
+    assert!(world.lock().helpers.job_names().is_empty() && !unfinished(&world));
     assert!(
-        !run.stdout.contains(SECRET) && !run.stderr.contains(SECRET),
+        !run.stdout.contains(REPLICATION_PASSWORD) && !run.stderr.contains(REPLICATION_PASSWORD),
         "the password was printed"
     );
     let kept = world
         .lock()
         .config_maps
-        .kept("kubectl-mariadb.db", "history")
+        .json_value("kubectl-mariadb.db", "history")
         .to_string();
-    assert!(!kept.contains(SECRET), "the password is in the journal");
-    insta::assert_snapshot!("seeded", without_waits(&run.text(&server)));
-    let dry = World::with([three()]);
+    assert!(
+        !kept.contains(REPLICATION_PASSWORD),
+        "the password is in the journal"
+    );
+    insta::assert_snapshot!("seeded", without_waits(&run.snapshot_text(&server)));
+    let dry = World::with_clusters([three()]);
     let server = serve(&dry, &Fates::default()).await;
     insta::assert_snapshot!(
         "seeded_dry_run",
@@ -91,16 +94,16 @@ async fn each_new_replica_starts_from_a_copy() {
             0
         )
         .await
-        .text(&server)
+        .snapshot_text(&server)
     );
     assert_eq!(stands(&dry), (3, vec![0, 1, 2]));
 }
 
 #[tokio::test]
 async fn nothing_starts_where_no_copy_can_be_given() {
-    let world = going_wrong(Seeding {
-        no_backup: true,
-        ..Seeding::default()
+    let world = going_wrong(SeedingState {
+        lacks_mariadb_backup: true,
+        ..SeedingState::default()
     });
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_4, 1).await;
@@ -120,9 +123,9 @@ async fn nothing_starts_where_no_copy_can_be_given() {
 
     let mut late = three();
     for ordinal in [1, 2] {
-        late.as_replication().stop_thread(ordinal);
+        late.as_replication().stop_sql_thread(ordinal);
     }
-    let world = World::with([late]);
+    let world = World::with_clusters([late]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_4, 5).await;
     assert!(
@@ -136,16 +139,16 @@ async fn nothing_starts_where_no_copy_can_be_given() {
 async fn a_new_replica_that_cannot_replicate_is_reported_and_removed() {
     let wrong = [
         (
-            Seeding {
-                twins: true,
-                ..Seeding::default()
+            SeedingState {
+                duplicates_server_id: true,
+                ..SeedingState::default()
             },
             "db-3 has the same server_id as db-2",
         ),
         (
-            Seeding {
-                error: Some((1062, "Duplicate entry")),
-                ..Seeding::default()
+            SeedingState {
+                apply_error: Some((1062, "Duplicate entry")),
+                ..SeedingState::default()
             },
             "1062 Duplicate entry",
         ),
@@ -164,20 +167,20 @@ async fn a_new_replica_that_cannot_replicate_is_reported_and_removed() {
         played(&server, ABORT, 0).await;
         assert_eq!(stands(&world), (3, vec![0, 1, 2, 3]), "{says}");
     }
-    let world = going_wrong(Seeding {
-        open: true,
-        ..Seeding::default()
+    let world = going_wrong(SeedingState {
+        starts_writable: true,
+        ..SeedingState::default()
     });
     let server = serve(&world, &Fates::default()).await;
     played(&server, TO_4, 0).await;
     follow(&world, 4);
 }
 
-/// Whatever is lost or dies: no replica starts without a copy (the world checks that), and the operation can be resumed or
-/// aborted.
+/// Whatever is lost or dies: no replica starts without a copy (the world checks that), and the
+/// operation can be resumed or aborted.
 async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
     let cut = format!("change {number} {fate:?}, then {way:?}");
-    let world = World::with([three()]);
+    let world = World::with_clusters([three()]);
     let server = serve(&world, &Fates::new(Of::Changes, Some((number, fate)))).await;
     let first = run_quickly(&server, TO_4).await;
     drop(server);
@@ -193,7 +196,7 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
     }
     let run = run_quickly(&server, way).await;
     assert_eq!(
-        run.exit, 0,
+        run.exit_code, 0,
         "{cut}\n{}{}{}",
         first.stderr, run.stdout, run.stderr
     );
@@ -209,7 +212,7 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
 #[tokio::test]
 async fn after_any_death_it_can_be_resumed_or_aborted() {
     let fates = Fates::new(Of::Changes, None);
-    let server = serve(&World::with([three()]), &fates).await;
+    let server = serve(&World::with_clusters([three()]), &fates).await;
     played(&server, TO_4, 0).await;
     let changes = fates.count();
     assert!(changes > 8, "{changes}");
@@ -219,11 +222,11 @@ async fn after_any_death_it_can_be_resumed_or_aborted() {
         (Fate::Lost, RESUME),
         (Fate::Never, RESUME),
     ] {
-        let cuts = points(changes)
+        let cuts = interruption_points(changes)
             .into_iter()
             .map(|number| cut(number, fate, way));
         stream::iter(cuts)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect::<Vec<bool>>()
             .await;
     }

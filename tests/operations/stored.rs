@@ -1,4 +1,5 @@
-//! What release 9a1afdf stored: every later release shows its unfinished operations, resumes them, and aborts them.
+//! What release 9a1afdf stored: every later release shows its unfinished operations, resumes them,
+//! and aborts them.
 
 use serde_json::{Value, json};
 
@@ -58,45 +59,48 @@ impl Left {
         serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap()
     }
 
-    async fn whole(&self) -> Shared {
+    async fn whole(&self) -> SharedWorld {
         if self.args == START {
             stopped(false, false).await
         } else {
-            World::with([Cluster::galera("shop", "db", self.members).controlled(false)])
+            World::with_clusters([
+                SimCluster::galera("shop", "db", self.members).with_controller(false)
+            ])
         }
     }
 
-    /// The model cluster after as many steps as the release had begun, with the journal of the release.
-    async fn world(&self) -> Shared {
+    /// The model cluster after as many steps as the release had begun, with the journal of the
+    /// release.
+    async fn world(&self) -> SharedWorld {
         let world = self.whole().await;
         let steps = self.current()["begun"].as_array().unwrap().len();
         let seen = world.clone();
-        let dies = Server::start(move |request| {
-            let begun = seen.lock().config_maps.kept(JOURNAL, "current")["begun"]
+        let dies = FakeApiServer::start(move |request| {
+            let begun = seen.lock().config_maps.json_value(JOURNAL, "current")["begun"]
                 .as_array()
                 .map(Vec::len);
             if begun == Some(steps) {
-                Answer::error(401, "Unauthorized")
+                FakeResponse::error(401, "Unauthorized")
             } else {
-                seen.answer(request)
+                seen.respond(request)
             }
         });
         run_quickly(&dies.await, self.args).await;
-        let own = world.lock().config_maps.kept(JOURNAL, "current");
+        let own = world.lock().config_maps.json_value(JOURNAL, "current");
         let text = self.adopted(&world, &own).to_string();
-        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.version()}, "data": {"current": text}});
-        world.lock().config_maps.merge(JOURNAL, &patch);
+        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": {"current": text}});
+        world.lock().config_maps.merge_patch(JOURNAL, &patch);
         world
     }
 
     /// The operation as the release stored it, with the names and positions of the model cluster.
-    fn adopted(&self, world: &Shared, own: &Value) -> Value {
+    fn adopted(&self, world: &SharedWorld, own: &Value) -> Value {
         let mut text = self.current().to_string();
         let mut world = world.lock();
         let cluster = world.cluster("db");
         let history = cluster
             .as_galera()
-            .position(0)
+            .recovered_position(0)
             .split(':')
             .next()
             .unwrap()
@@ -138,7 +142,7 @@ impl Left {
 }
 
 /// Members that are Primary together.
-fn members(world: &Shared) -> u32 {
+fn members(world: &SharedWorld) -> u32 {
     let (replicas, _, _, primaries) = standing(world);
     assert_eq!(
         primaries,

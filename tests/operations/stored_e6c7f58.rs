@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::primary_move::stands;
 use super::*;
-use crate::support::world::Sql;
+use crate::support::world::SqlBehavior;
 
 const JOURNAL: &str = "kubectl-mariadb.db";
 
@@ -14,7 +14,7 @@ const JOURNAL: &str = "kubectl-mariadb.db";
 struct Interrupted {
     /// The name of the fixture.
     name: &'static str,
-    cluster: fn() -> Cluster,
+    cluster: fn() -> SimCluster,
     /// `FOLDER` stands for a temporary folder.
     command: &'static str,
     /// Creates the backup that `command` restores.
@@ -22,9 +22,9 @@ struct Interrupted {
     /// The values in the memo that belong to the real cluster, as JSON pointers. The model cluster
     /// has its own.
     identities: &'static [&'static str],
-    is_finished: fn(&Shared) -> bool,
+    is_finished: fn(&SharedWorld) -> bool,
     /// `None`: it cannot be aborted any more.
-    is_aborted: Option<fn(&Shared) -> bool>,
+    is_aborted: Option<fn(&SharedWorld) -> bool>,
 }
 
 const OPERATIONS: [Interrupted; 7] = [
@@ -32,8 +32,8 @@ const OPERATIONS: [Interrupted; 7] = [
         name: "recover",
         cluster: || {
             let mut cluster = cluster(true);
-            cluster.as_galera().behind(0, 2);
-            cluster.as_galera().behind(1, 1);
+            cluster.as_galera().fall_behind(0, 2);
+            cluster.as_galera().fall_behind(1, 1);
             cluster.as_galera().kill(&[0, 1, 2]);
             (0..3).for_each(|ordinal| cluster.crash_loop(ordinal));
             cluster
@@ -57,7 +57,7 @@ const OPERATIONS: [Interrupted; 7] = [
         name: "failover",
         cluster: || {
             let mut cluster = replicating(1);
-            cluster.member(1).sql = Sql::Unresponsive;
+            cluster.member(1).sql = SqlBehavior::Unresponsive;
             cluster
         },
         command: "failover db -y --to db-0",
@@ -93,7 +93,7 @@ const OPERATIONS: [Interrupted; 7] = [
     Interrupted {
         name: "pvc-prune",
         cluster: || {
-            let mut cluster = Cluster::galera("shop", "db", 5).controlled(false);
+            let mut cluster = SimCluster::galera("shop", "db", 5).with_controller(false);
             cluster.scale(3);
             cluster.as_galera().write(0, 7);
             cluster
@@ -107,7 +107,7 @@ const OPERATIONS: [Interrupted; 7] = [
             "/pruning/survivors",
         ],
         is_finished: |world| {
-            world.lock().cluster("db").volumes.deleted == ["data-db-3", "data-db-4"]
+            world.lock().cluster("db").volumes.deleted_claims == ["data-db-3", "data-db-4"]
         },
         is_aborted: Some(|world| world.lock().cluster("db").member(4).has_claim),
     },
@@ -123,27 +123,27 @@ const OPERATIONS: [Interrupted; 7] = [
             "/expanding/fileSystems",
         ],
         is_finished: |world| {
-            (0..3).all(|ordinal| world.lock().cluster("db").volumes.size(ordinal) == (2, 2))
+            (0..3).all(|ordinal| world.lock().cluster("db").volumes.size_gi(ordinal) == (2, 2))
         },
-        is_aborted: Some(|world| world.lock().cluster("db").volumes.size(2) == (1, 1)),
+        is_aborted: Some(|world| world.lock().cluster("db").volumes.size_gi(2) == (1, 1)),
     },
 ];
 
-fn replicating(primary: u32) -> Cluster {
-    Cluster::replication("shop", "db", 3)
-        .controlled(true)
-        .led_by(primary)
+fn replicating(primary: u32) -> SimCluster {
+    SimCluster::replication("shop", "db", 3)
+        .with_controller(true)
+        .with_primary(primary)
 }
 
-fn is_only_writer(world: &Shared, ordinal: u32) -> bool {
+fn is_only_writer(world: &SharedWorld, ordinal: u32) -> bool {
     let state = stands(world);
     (state.open, state.clients) == (vec![ordinal], Some(ordinal))
 }
 
-fn serves_rows(world: &Shared, rows: &str) -> bool {
+fn serves_rows(world: &SharedWorld, rows: &str) -> bool {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    cluster.databases.hold == rows && !cluster.as_replication().takes_no_writes()
+    cluster.databases.content == rows && !cluster.as_replication().has_no_writable_server()
 }
 
 fn has_begun(operation: &Value, step: &Value) -> bool {
@@ -165,9 +165,10 @@ impl Interrupted {
         serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap()
     }
 
-    /// The model cluster at the step that the release had begun last, with the journal of the release.
-    async fn world(&self, folder: &TempDir) -> Shared {
-        let world = World::with([(self.cluster)()]);
+    /// The model cluster at the step that the release had begun last, with the journal of the
+    /// release.
+    async fn world(&self, folder: &TempDir) -> SharedWorld {
+        let world = World::with_clusters([(self.cluster)()]);
         let in_folder = |command: &str| command.replace("FOLDER", folder.path().to_str().unwrap());
         if let Some(command) = self.backup_command.map(in_folder) {
             played(
@@ -176,7 +177,7 @@ impl Interrupted {
                 0,
             )
             .await;
-            world.lock().cluster("db").databases.hold = "newer rows".to_owned();
+            world.lock().cluster("db").databases.content = "newer rows".to_owned();
             // The release loaded every dump in place.
             world.lock().cluster("db").databases.filters_binary_log = true;
         }
@@ -184,15 +185,15 @@ impl Interrupted {
         let stored = self.stored_operation();
         let last_step = stored["begun"].as_array().unwrap().last().unwrap().clone();
         let inner = world.clone();
-        let dying = Server::start(move |request| {
+        let dying = FakeApiServer::start(move |request| {
             let is_dead = has_begun(
-                &inner.lock().config_maps.kept(JOURNAL, "current"),
+                &inner.lock().config_maps.json_value(JOURNAL, "current"),
                 &last_step,
             );
             if is_dead {
-                Answer::error(401, "Unauthorized")
+                FakeResponse::error(401, "Unauthorized")
             } else {
-                inner.answer(request)
+                inner.respond(request)
             }
         });
         run_quickly(
@@ -201,12 +202,12 @@ impl Interrupted {
         )
         .await;
 
-        let own = world.lock().config_maps.kept(JOURNAL, "current");
+        let own = world.lock().config_maps.json_value(JOURNAL, "current");
         assert!(!own.is_null(), "{} was not interrupted", self.name);
         let data =
             json!({"current": self.with_identities_of(stored, &own).to_string(), "format": null});
-        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.version()}, "data": data});
-        world.lock().config_maps.merge(JOURNAL, &patch);
+        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": data});
+        world.lock().config_maps.merge_patch(JOURNAL, &patch);
         world
     }
 
@@ -248,7 +249,7 @@ async fn its_operations_are_shown_and_resumed() {
             (operation.is_finished)(&world) && !unfinished(&world),
             "{}: {}",
             operation.name,
-            run.text(&server)
+            run.snapshot_text(&server)
         );
     }
 }
@@ -273,7 +274,7 @@ async fn its_operations_are_aborted() {
             is_aborted(&world) && !unfinished(&world),
             "{}: {}",
             operation.name,
-            run.text(&server)
+            run.snapshot_text(&server)
         );
     }
 }
@@ -281,10 +282,10 @@ async fn its_operations_are_aborted() {
 #[tokio::test]
 async fn a_journal_states_its_format_and_a_newer_one_is_left_alone() {
     let world = stopped(false, false).await;
-    assert_eq!(world.lock().config_maps.kept(JOURNAL, "format"), 2);
+    assert_eq!(world.lock().config_maps.json_value(JOURNAL, "format"), 2);
 
-    let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.version()}, "data": {"format": "3"}});
-    world.lock().config_maps.merge(JOURNAL, &patch);
+    let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": {"format": "3"}});
+    world.lock().config_maps.merge_patch(JOURNAL, &patch);
     let run = played(&world.serve().await, START, 1).await;
     assert!(run.stderr.contains("format 3"), "{}", run.stderr);
     assert_eq!(standing(&world), down());

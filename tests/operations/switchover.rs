@@ -1,15 +1,15 @@
-//! `switchover`: another server becomes the primary, its clients follow, and wherever it is interrupted it can be resumed or
-//! aborted.
+//! `switchover`: another server becomes the primary, its clients follow, and wherever it is
+//! interrupted it can be resumed or aborted.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::primary_move::{second_leads, stands, with};
 use super::upgrade::{OLD, one_line};
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
-use crate::support::world::Pod;
-use crate::support::world::client::Reply;
-use crate::support::world::replication::Behind;
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
+use crate::support::world::client::SqlReply;
+use crate::support::world::replication::LaggingReplica;
 
 const SWITCHOVER: &[&str] = &["switchover", "db", "-y"];
 
@@ -19,7 +19,7 @@ async fn the_closest_replica_becomes_the_primary_and_clients_follow() {
     let server = serve(&world, &Fates::default()).await;
     let dry = played(&server, &["switchover", "db", "--dry-run=server"], 0).await;
     assert_eq!(stands(&world), with(OLD, 1));
-    insta::assert_snapshot!("switchover_dry_run", dry.text(&server));
+    insta::assert_snapshot!("switchover_dry_run", dry.snapshot_text(&server));
     let run = played(&server, SWITCHOVER, 0).await;
     assert_eq!(stands(&world), with(OLD, 0), "{}", run.stderr);
     let told = one_line(&run.stdout);
@@ -64,7 +64,7 @@ async fn the_closest_replica_becomes_the_primary_and_clients_follow() {
 #[tokio::test]
 async fn what_cannot_be_done_is_refused_before_anything_changes() {
     type Wrong = (
-        fn(&mut Cluster),
+        fn(&mut SimCluster),
         &'static [&'static str],
         &'static str,
         &'static str,
@@ -83,7 +83,7 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
             "its pods: db-0, db-1, db-2",
         ),
         (
-            |cluster| cluster.clients = None,
+            |cluster| cluster.client_service_target = None,
             &[],
             "MDB795",
             "--routing external",
@@ -95,7 +95,7 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
             "after its next restart",
         ),
         (
-            |cluster| cluster.as_replication().stop_thread(2),
+            |cluster| cluster.as_replication().stop_sql_thread(2),
             &[],
             "MDB793",
             "db-2",
@@ -129,7 +129,11 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
             run.stdout
         );
         assert_eq!(
-            (stands(&world), fates.count(), world.lock().orders),
+            (
+                stands(&world),
+                fates.count(),
+                world.lock().admin_statement_count
+            ),
             (before, 0, 0),
             "{why}"
         );
@@ -140,7 +144,7 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
 #[tokio::test]
 async fn clients_that_need_no_service_are_left_to_the_user() {
     let world = second_leads(true);
-    world.lock().cluster("db").clients = None;
+    world.lock().cluster("db").client_service_target = None;
     let server = serve(&world, &Fates::default()).await;
     let run = played(
         &server,
@@ -214,10 +218,10 @@ async fn a_replica_that_does_not_run_is_left_out_and_attached_later() {
     );
     {
         let mut world = world.lock();
-        world.cluster("db").member(2).pod = Pod::Running { ready: true };
+        world.cluster("db").member(2).pod = PodState::Running { ready: true };
         let replication = world.cluster("db").as_replication();
-        replication.server(2).running = true;
-        replication.start_thread(2);
+        replication.server(2).is_running = true;
+        replication.start_sql_thread(2);
     }
     let run = played(&server, &["switchover", "db", "--to", "db-0", "-y"], 0).await;
     assert_eq!(stands(&world), with(OLD, 0), "{}", run.stderr);
@@ -229,10 +233,11 @@ async fn a_replica_that_stops_applying_is_not_promoted() {
     for way in [RESUME, ABORT] {
         let world = second_leads(true);
         let error = Some((1032, "Can't find record in 't'"));
-        world.lock().cluster("db").as_replication().behind = Some(Behind { ordinal: 0, error });
+        world.lock().cluster("db").as_replication().lagging_replica =
+            Some(LaggingReplica { ordinal: 0, error });
         let server = serve(&world, &Fates::default()).await;
         let run = run_quickly(&server, &[SWITCHOVER, &["--timeout", "4s"]].concat()).await;
-        assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
+        assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
         let now = stands(&world);
         assert_eq!(
             (now.open, now.clients),
@@ -240,7 +245,11 @@ async fn a_replica_that_stops_applying_is_not_promoted() {
             "{}",
             run.stderr
         );
-        world.lock().cluster("db").as_replication().start_thread(0);
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .start_sql_thread(0);
         played(&server, way, 0).await;
         assert_eq!(stands(&world), with(OLD, if way == RESUME { 0 } else { 1 }));
         assert!(!unfinished(&world));
@@ -250,11 +259,11 @@ async fn a_replica_that_stops_applying_is_not_promoted() {
 /// The Service for writers of a Galera cluster selects one member: only that changes.
 #[tokio::test]
 async fn the_service_for_writers_of_galera_selects_another_member() {
-    let world = World::with([cluster(true).led_to(1)]);
+    let world = World::with_clusters([cluster(true).with_service_target(1)]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["switchover", "db", "--to", "db-2", "-y"], 0).await;
     assert_eq!(
-        world.lock().cluster("db").clients,
+        world.lock().cluster("db").client_service_target,
         Some(2),
         "{}",
         run.stderr
@@ -265,7 +274,7 @@ async fn the_service_for_writers_of_galera_selects_another_member() {
         "{}",
         run.stdout
     );
-    let closes = |world: &Shared| {
+    let closes = |world: &SharedWorld| {
         let closed = world
             .lock()
             .statements
@@ -296,7 +305,7 @@ async fn the_service_for_writers_of_galera_selects_another_member() {
         "{}",
         run.stdout
     );
-    let none = World::with([cluster(true)]);
+    let none = World::with_clusters([cluster(true)]);
     let server = serve(&none, &Fates::default()).await;
     let run = played(&server, SWITCHOVER, 5).await;
     assert!(
@@ -306,13 +315,13 @@ async fn the_service_for_writers_of_galera_selects_another_member() {
     );
 }
 
-/// mariadb-operator moves the primary. Clients wait neither for an acknowledgement that no replica can give, nor for the pass in which it
-/// points its Service to the new primary.
+/// mariadb-operator moves the primary. Clients wait neither for an acknowledgement that no replica
+/// can give, nor for the pass in which it points its Service to the new primary.
 #[tokio::test]
 async fn clients_of_an_operator_wait_briefly() {
-    let world = World::with([Cluster::replication("shop", "db", 3)
-        .controlled(false)
-        .seeding()]);
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)
+        .with_controller(false)
+        .with_seeding_operator()]);
     for ordinal in 0..3 {
         world
             .lock()
@@ -326,7 +335,7 @@ async fn clients_of_an_operator_wait_briefly() {
     assert_eq!(stands(&world), with(OLD, 2), "{}", run.stderr);
     let mut world = world.lock();
     let replication = world.cluster("db").as_replication();
-    assert_eq!(replication.waited_ms, Some(50));
+    assert_eq!(replication.promotion_wait_ms, Some(50));
     assert_eq!(
         replication.server(2).semi_sync_timeout_ms,
         Some(10_000),
@@ -335,17 +344,18 @@ async fn clients_of_an_operator_wait_briefly() {
 }
 
 /// Resumes or aborts what a first run left.
-async fn ended(world: &Shared, first: &Run, way: &[&str], cut: &str) {
+async fn ended(world: &SharedWorld, first: &RunOutput, way: &[&str], cut: &str) {
     let begun = unfinished(world);
     let mut said = format!("{cut}\n{}{}", first.stdout, first.stderr);
     if begun {
         let server = serve(world, &Fates::default()).await;
         let run = run_quickly(&server, way).await;
         said = format!("{said}\n--- {way:?}\n{}{}", run.stdout, run.stderr);
-        assert_eq!(run.exit, 0, "{said}");
+        assert_eq!(run.exit_code, 0, "{said}");
     }
     let now = stands(world);
-    // Aborted before the promotion, or too late; or nothing was begun, or the end of the journal was not written.
+    // Aborted before the promotion, or too late; or nothing was begun, or the end of the journal
+    // was not written.
     let either = way == ABORT || !begun;
     assert!(
         now == with(OLD, 0) || (either && now == with(OLD, 1)),
@@ -381,13 +391,13 @@ async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
             (Fate::Never, RESUME),
         ];
         let cuts = ways.into_iter().flat_map(|(fate, way)| {
-            points(fates.count())
+            interruption_points(fates.count())
                 .into_iter()
                 .map(move |number| (number, fate, way))
         });
         let cuts = cuts.map(|(number, fate, way)| cut(of, number, fate, way));
         stream::iter(cuts)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect::<Vec<()>>()
             .await;
     }
@@ -396,13 +406,13 @@ async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
 /// A statement was executed, and its response is lost; the plugin keeps running, or dies as well.
 async fn cut_after(number: usize, dies: bool, way: &'static [&'static str]) {
     let world = second_leads(true);
-    world.lock().breaks_after = Some(number);
+    world.lock().break_after_statement = Some(number);
     let shared = world.clone();
-    let server = Server::start(move |request| {
-        if dies && shared.lock().orders >= number {
-            return Answer::error(401, "Unauthorized");
+    let server = FakeApiServer::start(move |request| {
+        if dies && shared.lock().admin_statement_count >= number {
+            return FakeResponse::error(401, "Unauthorized");
         }
-        let answer = shared.answer(request);
+        let answer = shared.respond(request);
         watch(&shared);
         answer
     })
@@ -423,12 +433,12 @@ async fn it_may_be_cut_after_any_statement() {
     let world = second_leads(true);
     let server = serve(&world, &Fates::default()).await;
     played(&server, SWITCHOVER, 0).await;
-    let all = world.lock().orders;
+    let all = world.lock().admin_statement_count;
     // Read-only; the old primary and the other replica follow; promoted.
     assert_eq!(all, 1 + 3 + 3 + 3, "{:?}", world.lock().statements);
     for (dies, way) in [(true, RESUME), (true, ABORT), (false, RESUME)] {
         stream::iter((1..=all).map(|number| cut_after(number, dies, way)))
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_RUNS)
             .collect::<Vec<()>>()
             .await;
     }
@@ -439,7 +449,7 @@ async fn without_the_privilege_it_is_unknown_whether_a_backup_runs() {
     let world = second_leads(true);
     world
         .lock()
-        .reply("BACKUP STAGE START", Reply::error(1227, "Access denied"));
+        .set_reply("BACKUP STAGE START", SqlReply::error(1227, "Access denied"));
     let plan = played(&world.serve().await, &["switchover", "db", "--dry-run"], 0)
         .await
         .stdout;

@@ -1,9 +1,10 @@
-//! `galera bootstrap` with a member that cannot be read: its data is given up by name, and it gets an SST when it is back.
+//! `galera bootstrap` with a member that cannot be read: its data is given up by name, and it gets
+//! an SST when it is back.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 
 const RECOVER: &[&str] = &["galera", "recover", "db", "-y"];
 const BOOTSTRAP: &[&str] = &["galera", "bootstrap", "db-0", "-y"];
@@ -15,26 +16,27 @@ const ACCEPTED: &[&str] = &[
     "--accept-data-loss=db-2:unread:pv-data-db-2",
 ];
 
-/// All were killed at one moment; the volume of db-2, which has rows that no other has, cannot be read.
-fn outage(ordered: bool) -> Shared {
+/// All were killed at one moment; the volume of db-2, which has rows that no other has, cannot be
+/// read.
+fn outage(ordered: bool) -> SharedWorld {
     let mut cluster = cluster(ordered);
-    cluster.as_galera().behind(0, 3);
-    cluster.as_galera().behind(1, 3);
+    cluster.as_galera().fall_behind(0, 3);
+    cluster.as_galera().fall_behind(1, 3);
     cluster.as_galera().kill(&[0, 1, 2]);
     (0..3).for_each(|ordinal| cluster.crash_loop(ordinal));
-    let world = World::with([cluster]);
-    world.lock().helpers.unreadable.insert(2);
+    let world = World::with_clusters([cluster]);
+    world.lock().helpers.unreadable_volumes.insert(2);
     world
 }
 
-fn whole(world: &Shared, told: &str) {
+fn whole(world: &SharedWorld, told: &str) {
     assert_eq!(standing(world), runs(false), "{told}");
     assert!(
-        !unfinished(world) && world.lock().cluster("db").bootstrap_node().is_none(),
+        !unfinished(world) && world.lock().cluster("db").bootstrap_pod().is_none(),
         "something is left: {told}"
     );
     assert_eq!(
-        world.lock().cluster("db").as_galera().copies(2),
+        world.lock().cluster("db").as_galera().sst_count(2),
         1,
         "db-2 continues with rows that no other member has: {told}"
     );
@@ -45,10 +47,16 @@ async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, RECOVER, 5).await;
-    insta::assert_snapshot!("recover_unread", without_waits(&refused.text(&server)));
+    insta::assert_snapshot!(
+        "recover_unread",
+        without_waits(&refused.snapshot_text(&server))
+    );
     played(&server, ABORT, 0).await;
     let refused = played(&server, BOOTSTRAP, 5).await;
-    insta::assert_snapshot!("bootstrap_unread", without_waits(&refused.text(&server)));
+    insta::assert_snapshot!(
+        "bootstrap_unread",
+        without_waits(&refused.snapshot_text(&server))
+    );
     assert!(
         !world
             .lock()
@@ -82,21 +90,25 @@ async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
     assert!(itself.stdout.contains("MDB731"), "{}", itself.stdout);
     played(&server, ABORT, 0).await;
     let run = played(&server, ACCEPTED, 0).await;
-    insta::assert_snapshot!("bootstrap_given_up", without_waits(&run.text(&server)));
+    insta::assert_snapshot!(
+        "bootstrap_given_up",
+        without_waits(&run.snapshot_text(&server))
+    );
     whole(&world, &run.stderr);
 }
 
-/// The others run by then, and the output names the missing member. Its volume comes back, or a new one in its place.
+/// The others run by then, and the output names the missing member. Its volume comes back, or a new
+/// one in its place.
 #[tokio::test]
 async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume_or_a_new_one_is_there()
  {
     for (ordered, comes_back) in [(false, true), (true, true), (false, false), (true, false)] {
         let world = outage(ordered);
-        world.lock().helpers.unwritable.insert(2);
+        world.lock().helpers.unwritable_volumes.insert(2);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, ACCEPTED, 1).await;
         let message = run
-            .text(&server)
+            .snapshot_text(&server)
             .split_whitespace()
             .collect::<Vec<_>>()
             .join(" ");
@@ -119,10 +131,10 @@ async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume
         let refused = played(&server, ABORT, 5).await;
         assert!(refused.stdout.contains("MDB718"), "{}", refused.stdout);
         if comes_back {
-            world.lock().helpers.unwritable.clear();
+            world.lock().helpers.unwritable_volumes.clear();
         } else {
             let mut locked = world.lock();
-            locked.cluster("db").controller.prunes = true;
+            locked.cluster("db").controller.allows_claim_deletion = true;
             locked.cluster("db").member(2).has_claim = false;
         }
         let resumed = played(&server, RESUME, 0).await;
@@ -136,13 +148,14 @@ async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume
     }
 }
 
-/// `operation resume` first tries to read the member again: if that works, nothing has to be given up.
+/// `operation resume` first tries to read the member again: if that works, nothing has to be given
+/// up.
 #[tokio::test]
 async fn what_can_be_read_again_is_not_given_up() {
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;
     played(&server, RECOVER, 5).await;
-    world.lock().helpers.unreadable.clear();
+    world.lock().helpers.unreadable_volumes.clear();
     let run = played(&server, RESUME, 0).await;
     assert!(
         run.stderr.contains("use db-2 as the bootstrap node"),
@@ -152,8 +165,8 @@ async fn what_can_be_read_again_is_not_given_up() {
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
-/// The plugin dies after each change in turn; resuming leads to the same end, and aborting works until the operation is
-/// irreversible.
+/// The plugin dies after each change in turn; resuming leads to the same end, and aborting works
+/// until the operation is irreversible.
 #[tokio::test]
 async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
     let all = {
@@ -167,7 +180,7 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
         let server = serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
         let died = run_quickly(&server, ACCEPTED).await;
         let server = serve(&world, &Fates::default()).await;
-        let told = |run: &Run| {
+        let told = |run: &RunOutput| {
             format!(
                 "dies at change {number}\n{}{}\n{}{}",
                 died.stdout, died.stderr, run.stdout, run.stderr
@@ -179,7 +192,7 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
             return false;
         }
         let run = run_quickly(&server, way).await;
-        if way == ABORT && run.exit == 0 {
+        if way == ABORT && run.exit_code == 0 {
             let (replicas, start, ..) = standing(&world);
             assert_eq!(
                 (replicas, start, unfinished(&world)),
@@ -191,7 +204,7 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
         }
         let run = if way == ABORT {
             assert!(
-                run.exit == 5 && run.stdout.contains("MDB718"),
+                run.exit_code == 5 && run.stdout.contains("MDB718"),
                 "{}",
                 told(&run)
             );
@@ -199,16 +212,16 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
         } else {
             run
         };
-        assert_eq!(run.exit, 0, "{}", told(&run));
+        assert_eq!(run.exit_code, 0, "{}", told(&run));
         whole(&world, &told(&run));
         false
     };
-    let ways = points(all)
+    let ways = interruption_points(all)
         .into_iter()
         .flat_map(|number| [(number, RESUME), (number, ABORT)]);
     let back: Vec<bool> = stream::iter(ways)
         .map(cut)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect()
         .await;
     assert!(back.contains(&true), "{back:?}");
@@ -217,11 +230,11 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
 #[tokio::test]
 async fn volumes_that_one_pod_alone_may_use_are_in_the_way_only_beside_a_pod() {
     let mut one = cluster(false);
-    one.volumes.one_pod = true;
-    let world = World::with([one]);
+    one.volumes.is_read_write_once_pod = true;
+    let world = World::with_clusters([one]);
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, &["rebuild", "db-2", "-y"], 5).await;
-    insta::assert_snapshot!("rebuild_one_pod", refused.text(&server));
+    insta::assert_snapshot!("rebuild_one_pod", refused.snapshot_text(&server));
     assert!(!unfinished(&world) && world.lock().helpers.created.is_empty());
     played(&server, STOP, 0).await;
     played(&server, START, 0).await;

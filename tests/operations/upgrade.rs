@@ -1,10 +1,10 @@
-//! `upgrade` and `restart`, whole: by partition, on Galera and on replication, with images that do not work, with changes by
-//! other clients, interrupted at every change.
+//! `upgrade` and `restart`, whole: by partition, on Galera and on replication, with images that do
+//! not work, with changes by other clients, interrupted at every change.
 
 use futures::stream::{self, StreamExt as _};
 
 use super::*;
-use crate::support::cuts::{AT_ONCE, points};
+use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 
 /// The version of the same series behind the one that all run.
 pub(super) const NEWER: &str = "mariadb:11.8.9";
@@ -15,19 +15,23 @@ fn to(image: &'static str, more: &[&'static str]) -> Vec<&'static str> {
     [&["upgrade", "db", "--image", image, "-y"], more].concat()
 }
 
-fn galera(ordered: bool) -> Shared {
-    World::with([cluster(ordered)])
+fn galera(ordered: bool) -> SharedWorld {
+    World::with_clusters([cluster(ordered)])
 }
 
-fn replication() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3).controlled(true)])
+fn replication() -> SharedWorld {
+    World::with_clusters([SimCluster::replication("shop", "db", 3).with_controller(true)])
 }
 
 /// What each pod runs, the template's image and the partition.
-fn rollout(world: &Shared) -> (Vec<String>, String, u32) {
+fn rollout(world: &SharedWorld) -> (Vec<String>, String, u32) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    (cluster.images(), cluster.image.clone(), cluster.partition)
+    (
+        cluster.pod_images(),
+        cluster.image.clone(),
+        cluster.partition,
+    )
 }
 
 fn all(image: &str, partition: u32) -> (Vec<String>, String, u32) {
@@ -37,17 +41,17 @@ fn all(image: &str, partition: u32) -> (Vec<String>, String, u32) {
 pub(super) const OLD: &str = "mariadb:11.8";
 
 /// As [`super::serve`], for clusters of any kind.
-async fn serve(world: &Shared, fates: &Fates) -> Server {
+async fn serve(world: &SharedWorld, fates: &Fates) -> FakeApiServer {
     let galera = matches!(
         world.lock().cluster("db").engine,
-        crate::support::world::Engine::Galera(_)
+        crate::support::world::ClusterEngine::Galera(_)
     );
     if galera {
         return super::serve(world, fates).await;
     }
     let world = world.clone();
-    Server::start(move |request| {
-        let answer = world.answer(request);
+    FakeApiServer::start(move |request| {
+        let answer = world.respond(request);
         let mut world = world.lock();
         let replication = world.cluster("db").as_replication();
         let writable = (0..3)
@@ -73,9 +77,9 @@ async fn every_pod_gets_the_image_one_after_the_other() {
             run.stdout
         );
         assert_eq!(standing(&world), runs(false));
-        assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
+        assert!(!unfinished(&world) && world.lock().helpers.job_names().is_empty());
         assert_eq!(
-            world.lock().cluster("db").rolling.conversions,
+            world.lock().cluster("db").rollout.table_upgrade_count,
             0,
             "the series is the same"
         );
@@ -91,24 +95,29 @@ async fn every_pod_gets_the_image_one_after_the_other() {
     }
 }
 
-/// As the most used charts write it: the API server adds no `rollingUpdate`, and a JSON patch below it fails.
+/// As the most used charts write it: the API server adds no `rollingUpdate`, and a JSON patch below
+/// it fails.
 #[tokio::test]
 async fn a_set_that_names_only_the_type_of_its_strategy_names_no_more_afterwards() {
     for world in [galera(true), replication()] {
-        world.lock().cluster("db").rolling.bare = true;
+        world.lock().cluster("db").rollout.is_strategy_type_only = true;
         let server = serve(&world, &Fates::default()).await;
         played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
         assert_eq!(rollout(&world).2, 2);
         played(&server, &["upgrade", "db", "--partition", "0", "-y"], 0).await;
         assert_eq!(rollout(&world), all(NEWER, 0));
-        assert!(world.lock().cluster("db").rolling.bare);
+        assert!(world.lock().cluster("db").rollout.is_strategy_type_only);
     }
 }
 
 #[tokio::test]
 async fn an_image_without_galera_is_found_before_anything_changes() {
     let world = galera(true);
-    world.lock().helpers.without_galera.insert(NEWER.to_owned());
+    world
+        .lock()
+        .helpers
+        .images_without_galera
+        .insert(NEWER.to_owned());
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, UPGRADE, 5).await;
     assert!(
@@ -197,10 +206,11 @@ async fn a_primary_comes_last_and_takes_writes_again() {
             .read_only,
         "it stays read-only"
     );
-    assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).remade == 2));
+    assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).pod_recreations == 2));
 }
 
-/// A primary may be read-only for a reason, a switchover for example: only one that was restarted is made writable again.
+/// A primary may be read-only for a reason, a switchover for example: only one that was restarted
+/// is made writable again.
 #[tokio::test]
 async fn a_primary_that_another_client_made_read_only_stays_so() {
     for args in [
@@ -210,7 +220,7 @@ async fn a_primary_that_another_client_made_read_only_stays_so() {
         let world = replication();
         let server = serve(&world, &Fates::default()).await;
         let other = async {
-            until(|| world.lock().cluster("db").member(2).remade > 0).await;
+            until(|| world.lock().cluster("db").member(2).pod_recreations > 0).await;
             world
                 .lock()
                 .cluster("db")
@@ -219,7 +229,7 @@ async fn a_primary_that_another_client_made_read_only_stays_so() {
                 .read_only = true;
         };
         let (run, ()) = tokio::join!(run_quickly(&server, args), other);
-        assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
+        assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
         assert!(
             world
                 .lock()
@@ -229,7 +239,7 @@ async fn a_primary_that_another_client_made_read_only_stays_so() {
                 .read_only,
             "it was made writable"
         );
-        assert_eq!(world.lock().cluster("db").member(0).remade, 0);
+        assert_eq!(world.lock().cluster("db").member(0).pod_recreations, 0);
     }
 }
 
@@ -237,7 +247,7 @@ async fn a_primary_that_another_client_made_read_only_stays_so() {
 async fn a_newer_series_converts_the_tables_of_every_server() {
     let mut cluster = cluster(true);
     (cluster.version, cluster.image) = ("11.4.5".into(), "mariadb:11.4".into());
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
     let planned = played(
         &server,
@@ -254,7 +264,7 @@ async fn a_newer_series_converts_the_tables_of_every_server() {
     );
     let run = played(&server, &to("mariadb:11.8.6", &["--partition", "1"]), 0).await;
     assert_eq!(
-        world.lock().cluster("db").rolling.conversions,
+        world.lock().cluster("db").rollout.table_upgrade_count,
         2,
         "{}",
         run.stderr
@@ -263,24 +273,24 @@ async fn a_newer_series_converts_the_tables_of_every_server() {
     assert!(back.stdout.contains("MDB741"), "{}", back.stdout);
     assert_eq!(rollout(&world).1, "mariadb:11.8.6");
     played(&server, &["upgrade", "db", "-y"], 0).await;
-    assert_eq!(world.lock().cluster("db").rolling.conversions, 3);
+    assert_eq!(world.lock().cluster("db").rollout.table_upgrade_count, 3);
 }
 
 #[tokio::test]
 async fn what_must_not_begin_does_not() {
     let mut newest = cluster(true);
     (newest.version, newest.image) = ("10.11.19".into(), "mariadb:10.11.19".into());
-    let skips = World::with([newest]);
+    let skips = World::with_clusters([newest]);
     // Its Service selects all pods: it is unknown how clients find the primary.
-    let mut first = Cluster::replication("shop", "db", 3)
-        .controlled(true)
-        .led_by(2);
-    first.clients = None;
-    let first = World::with([first]);
+    let mut first = SimCluster::replication("shop", "db", 3)
+        .with_controller(true)
+        .with_primary(2);
+    first.client_service_target = None;
+    let first = World::with_clusters([first]);
     let mut away = cluster(false);
     away.as_galera().kill(&[1]);
     away.crash_loop(1);
-    let away = World::with([away]);
+    let away = World::with_clusters([away]);
     for (world, args, code) in [
         (&skips, to("mariadb:11.8.6", &[]), "MDB735"),
         (&first, UPGRADE.to_vec(), "MDB739"),
@@ -292,9 +302,9 @@ async fn what_must_not_begin_does_not() {
         (&galera(true), to("mariadb:11.4.2", &[]), "MDB741"),
     ] {
         let before = rollout(world);
-        let server = Server::start({
+        let server = FakeApiServer::start({
             let world = world.clone();
-            move |request| world.answer(request)
+            move |request| world.respond(request)
         })
         .await;
         let run = played(&server, &args, 5).await;
@@ -313,7 +323,11 @@ async fn what_must_not_begin_does_not() {
 #[tokio::test]
 async fn an_image_that_cannot_be_had_changes_nothing() {
     let world = galera(true);
-    world.lock().helpers.unpullable.insert(NEWER.to_owned());
+    world
+        .lock()
+        .helpers
+        .unpullable_images
+        .insert(NEWER.to_owned());
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, UPGRADE, 5).await;
     assert!(
@@ -322,10 +336,11 @@ async fn an_image_that_cannot_be_had_changes_nothing() {
         run.stdout
     );
     assert_eq!(rollout(&world), all(OLD, 0));
-    assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
+    assert!(!unfinished(&world) && world.lock().helpers.job_names().is_empty());
 }
 
-/// A server whose start does not finish: no other pod is replaced, and an abort or another image resolves it.
+/// A server whose start does not finish: no other pod is replaced, and an abort or another image
+/// resolves it.
 #[tokio::test]
 async fn an_image_that_does_not_start_stops_the_rollout() {
     for ordered in [true, false] {
@@ -338,8 +353,8 @@ async fn an_image_that_does_not_start_stops_the_rollout() {
             world
                 .lock()
                 .cluster("db")
-                .rolling
-                .stuck
+                .rollout
+                .crashing_images
                 .insert(NEWER.to_owned());
             let server = serve(&world, &Fates::default()).await;
             let run = played(&server, UPGRADE, 5).await;
@@ -365,10 +380,10 @@ async fn an_image_that_does_not_start_stops_the_rollout() {
 #[tokio::test]
 async fn a_member_that_does_not_join_keeps_the_next_one_running() {
     let world = galera(false);
-    world.lock().cluster("db").rolling.lost.insert(2);
+    world.lock().cluster("db").rollout.failing_joiners.insert(2);
     let server = serve(&world, &Fates::default()).await;
     let run = run_quickly(&server, &to(NEWER, &["--timeout", "8s"])).await;
-    assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
+    assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
     assert_eq!(
         rollout(&world),
         (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2)
@@ -377,7 +392,7 @@ async fn a_member_that_does_not_join_keeps_the_next_one_running() {
 
 #[tokio::test]
 async fn a_change_by_another_client_is_noticed_and_not_overwritten() {
-    let changes: [fn(&mut Cluster); 3] = [
+    let changes: [fn(&mut SimCluster); 3] = [
         |cluster| cluster.set_image("mariadb:11.8.7"),
         |cluster| cluster.partition = 0,
         |cluster| cluster.scale_from_outside(5),
@@ -386,14 +401,14 @@ async fn a_change_by_another_client_is_noticed_and_not_overwritten() {
         let world = galera(false);
         let server = serve(&world, &Fates::default()).await;
         played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
-        world.lock().cluster("db").rolling.lost.insert(1);
+        world.lock().cluster("db").rollout.failing_joiners.insert(1);
         let other = async {
             until(|| rollout(&world).2 == 1).await;
             change(world.lock().cluster("db"));
         };
         let args = ["upgrade", "db", "-y", "--timeout", "20s"];
         let (run, ()) = tokio::join!(run_quickly(&server, &args), other);
-        assert_eq!(run.exit, 5, "{}{}", run.stdout, run.stderr);
+        assert_eq!(run.exit_code, 5, "{}{}", run.stdout, run.stderr);
         assert!(run.stdout.contains("MDB712"), "{}", run.stdout);
     }
 }
@@ -404,8 +419,10 @@ async fn a_budget_that_allows_no_eviction_is_waited_for() {
     world.lock().cluster("db").disruptions_allowed = 0;
     let server = serve(&world, &Fates::default()).await;
     let later = async {
-        until(|| world.lock().held_back > 0).await;
-        assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).remade == 0));
+        until(|| world.lock().refused_evictions > 0).await;
+        assert!(
+            (0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).pod_recreations == 0)
+        );
         world.lock().cluster("db").disruptions_allowed = 1;
     };
     let (run, ()) = tokio::join!(played(&server, RESTART, 0), later);
@@ -414,7 +431,7 @@ async fn a_budget_that_allows_no_eviction_is_waited_for() {
         "{}",
         run.stderr
     );
-    assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).remade == 1));
+    assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).pod_recreations == 1));
     assert_eq!(rollout(&world), all(OLD, 0));
 }
 
@@ -429,26 +446,26 @@ async fn one_pod_is_restarted_alone() {
         run.stdout
     );
     let remade: Vec<u32> = (0..3)
-        .map(|ordinal| world.lock().cluster("db").member(ordinal).remade)
+        .map(|ordinal| world.lock().cluster("db").member(ordinal).pod_recreations)
         .collect();
     assert_eq!(remade, [0, 1, 0]);
     let other = run_quickly(&server, &["restart", "web", "--pod", "db-1", "-y"]).await;
-    assert_eq!(other.exit, 2, "{}", other.stderr);
+    assert_eq!(other.exit_code, 2, "{}", other.stderr);
 }
 
 pub(super) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Only through its object: held by a partition that only one of the operator's strategies respects, and the original strategy is
-/// restored in the end.
+/// Only through its object: held by a partition that only one of the operator's strategies
+/// respects, and the original strategy is restored in the end.
 #[tokio::test]
 async fn a_cluster_of_the_operator_is_upgraded_through_its_object() {
     for strategy in ["ReplicasFirstPrimaryLast", "RollingUpdate", "OnDelete"] {
-        let mut cluster = cluster(false).operated();
-        cluster.rolling.on_delete = strategy != "RollingUpdate";
-        cluster.tell_operator(|spec| spec["updateStrategy"]["type"] = strategy.into());
-        let world = World::with([cluster]);
+        let mut cluster = cluster(false).with_active_operator();
+        cluster.rollout.is_on_delete = strategy != "RollingUpdate";
+        cluster.edit_operator_spec(|spec| spec["updateStrategy"]["type"] = strategy.into());
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let first = played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
         assert_eq!(rollout(&world).0, [OLD, OLD, NEWER], "{}", first.stderr);
@@ -469,9 +486,9 @@ async fn a_cluster_of_the_operator_is_upgraded_through_its_object() {
         |spec| spec["updateStrategy"]["type"] = "Never".into(),
     ];
     for change in changes {
-        let mut cluster = cluster(false).managed();
-        cluster.tell_operator(change);
-        let world = World::with([cluster]);
+        let mut cluster = cluster(false).with_passive_operator();
+        cluster.edit_operator_spec(change);
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, UPGRADE, 5).await;
         assert!(run.stdout.contains("MDB736"), "{}", run.stdout);
@@ -489,7 +506,7 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) {
     if unfinished(&world) {
         let run = run_quickly(&server, way).await;
         assert_eq!(
-            run.exit, 0,
+            run.exit_code, 0,
             "{cut}\n{}{}{}",
             first.stderr, run.stdout, run.stderr
         );
@@ -497,7 +514,7 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) {
     let (images, image, partition) = rollout(&world);
     // Before the journal was written, or aborted: as it was.
     assert!(
-        image == NEWER || image == OLD && first.exit != 0,
+        image == NEWER || image == OLD && first.exit_code != 0,
         "{cut}: {image}"
     );
     assert!(images.iter().all(|own| *own == image), "{cut}: {images:?}");
@@ -513,9 +530,9 @@ async fn cut_at(fate: Fate, way: &'static [&'static str]) {
     played(&server, UPGRADE, 0).await;
     let all = fates.count();
     assert!(all > 10, "{all} changes");
-    stream::iter(points(all))
+    stream::iter(interruption_points(all))
         .map(|number| cut(number, fate, way))
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENT_RUNS)
         .collect::<Vec<()>>()
         .await;
 }
@@ -536,13 +553,14 @@ async fn an_upgrade_whose_requests_get_lost_ends_whole() {
     cut_at(Fate::Never, RESUME).await;
 }
 
-/// The primary restarts read-only, as its configuration says: an abort makes it writable before it reverts the rest.
+/// The primary restarts read-only, as its configuration says: an abort makes it writable before it
+/// reverts the rest.
 #[tokio::test]
 async fn a_primary_that_was_restarted_is_made_writable_again_also_by_an_abort() {
     for args in [UPGRADE, RESTART] {
         let world = replication();
         let dies = world.clone();
-        let server = Server::start(move |request| {
+        let server = FakeApiServer::start(move |request| {
             if dies
                 .lock()
                 .cluster("db")
@@ -550,9 +568,9 @@ async fn a_primary_that_was_restarted_is_made_writable_again_also_by_an_abort() 
                 .server(0)
                 .read_only
             {
-                return Answer::error(401, "Unauthorized");
+                return FakeResponse::error(401, "Unauthorized");
             }
-            dies.answer(request)
+            dies.respond(request)
         })
         .await;
         run_quickly(&server, args).await;

@@ -1,5 +1,6 @@
-//! An operation always ends with a next step: a server that would not start again is not stopped, a server that is killed ends a
-//! stop, and an operation that can be neither resumed nor aborted can be given up.
+//! An operation always ends with a next step: a server that would not start again is not stopped, a
+//! server that is killed ends a stop, and an operation that can be neither resumed nor aborted can
+//! be given up.
 
 use serde_json::json;
 
@@ -18,7 +19,7 @@ async fn a_cluster_whose_start_program_leaves_the_switch_out_is_not_stopped() {
         "[Note] Starting MariaDB 11.8.9-MariaDB as process 1\n",
         "waiting for all members to report\n",
     ] {
-        let world = World::with([cluster(false)]);
+        let world = World::with_clusters([cluster(false)]);
         world.lock().helpers.trial_log = Some(log);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, STOP, 5).await;
@@ -30,7 +31,7 @@ async fn a_cluster_whose_start_program_leaves_the_switch_out_is_not_stopped() {
             "{said}"
         );
         assert_eq!((standing(&world), unfinished(&world)), (runs(false), false));
-        assert!(world.lock().helpers.alive().is_empty());
+        assert!(world.lock().helpers.job_names().is_empty());
     }
 }
 
@@ -38,10 +39,10 @@ async fn a_cluster_whose_start_program_leaves_the_switch_out_is_not_stopped() {
 #[tokio::test]
 async fn a_server_that_is_killed_ends_the_stop_which_can_be_aborted() {
     for members in [2, 3] {
-        let mut cluster = Cluster::galera("shop", "db", members).controlled(false);
-        cluster.rolling.outstay.insert(members - 1);
-        cluster.as_galera().reunites = true;
-        let world = World::with([cluster]);
+        let mut cluster = SimCluster::galera("shop", "db", members).with_controller(false);
+        cluster.rollout.slow_shutdowns.insert(members - 1);
+        cluster.as_galera().recovers_primary_component = true;
+        let world = World::with_clusters([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, STOP, 5).await;
         let said = one_line(&run.stdout);
@@ -65,9 +66,9 @@ async fn a_server_that_is_killed_ends_the_stop_which_can_be_aborted() {
 
 #[tokio::test]
 async fn a_cluster_of_one_member_stops_starts_and_is_recovered() {
-    let one = || Cluster::galera("shop", "db", 1).controlled(true);
+    let one = || SimCluster::galera("shop", "db", 1).with_controller(true);
     let runs = (1, 0, false, vec![vec![0]]);
-    let world = World::with([one()]);
+    let world = World::with_clusters([one()]);
     let server = serve(&world, &Fates::default()).await;
     played(&server, STOP, 0).await;
     assert_eq!(standing(&world), down());
@@ -75,7 +76,7 @@ async fn a_cluster_of_one_member_stops_starts_and_is_recovered() {
     assert_eq!(standing(&world), runs);
     let mut killed = one();
     killed.crash_loop(0);
-    let world = World::with([killed]);
+    let world = World::with_clusters([killed]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
     assert_eq!(
@@ -84,16 +85,19 @@ async fn a_cluster_of_one_member_stops_starts_and_is_recovered() {
         "{}",
         run.stderr
     );
-    insta::assert_snapshot!("recovered_alone", without_waits(&run.text(&server)));
+    insta::assert_snapshot!(
+        "recovered_alone",
+        without_waits(&run.snapshot_text(&server))
+    );
 }
 
 /// A stop whose plugin died after the second member was stopped.
-async fn left_in_the_middle() -> Shared {
-    let world = World::with([cluster(false)]);
+async fn left_in_the_middle() -> SharedWorld {
+    let world = World::with_clusters([cluster(false)]);
     let died = Fates::new(Of::Changes, None);
     played(&serve(&world, &died).await, STOP, 0).await;
     for number in 1..=died.count() {
-        let world = World::with([cluster(false)]);
+        let world = World::with_clusters([cluster(false)]);
         run_quickly(
             &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
             STOP,
@@ -129,12 +133,12 @@ async fn what_is_given_up_stands_as_it_was_left_and_others_can_begin() {
         shown.stdout
     );
     let run = played(&server, GIVE_UP, 0).await;
-    insta::assert_snapshot!("given_up", run.text(&server));
+    insta::assert_snapshot!("given_up", run.snapshot_text(&server));
     assert_eq!((standing(&world), unfinished(&world)), (before, false));
     let kept = world
         .lock()
         .config_maps
-        .kept("kubectl-mariadb.db", "givenUp");
+        .json_value("kubectl-mariadb.db", "givenUp");
     assert_eq!(
         (
             &kept["goal"],
@@ -156,8 +160,11 @@ async fn what_is_given_up_stands_as_it_was_left_and_others_can_begin() {
 async fn a_journal_that_cannot_be_read_can_be_given_up() {
     for key in ["current", "history", "stopped"] {
         let world = left_in_the_middle().await;
-        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.version()}, "data": {key: "{\"of\": \"a later version\"}"}});
-        world.lock().config_maps.merge("kubectl-mariadb.db", &patch);
+        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": {key: "{\"of\": \"a later version\"}"}});
+        world
+            .lock()
+            .config_maps
+            .merge_patch("kubectl-mariadb.db", &patch);
         let server = serve(&world, &Fates::default()).await;
         let stuck = played(&server, RESUME, 1).await;
         assert!(
@@ -182,18 +189,18 @@ async fn a_journal_that_cannot_be_read_can_be_given_up() {
 
 #[tokio::test]
 async fn an_operation_that_is_being_carried_out_cannot_be_given_up() {
-    let world = World::with([cluster(false)]);
-    world.lock().cluster("db").controller.idle = true;
+    let world = World::with_clusters([cluster(false)]);
+    world.lock().cluster("db").controller.is_down = true;
     let server = serve(&world, &Fates::default()).await;
     let other = async {
         until(|| unfinished(&world)).await;
         let run = played(&server, GIVE_UP, 5).await;
         assert!(run.stdout.contains("MDB721"), "{}", run.stdout);
-        world.lock().cluster("db").controller.idle = false;
+        world.lock().cluster("db").controller.is_down = false;
     };
     let (first, ()) = tokio::join!(beating(&server), other);
     assert_eq!(
-        (first.exit, standing(&world)),
+        (first.exit_code, standing(&world)),
         (0, down()),
         "{}{}",
         first.stdout,
@@ -207,13 +214,13 @@ async fn a_change_that_was_surely_not_made_locks_nothing() {
     let mut cluster = cluster(false);
     cluster.crash_loop(2);
     cluster.member(2).markers = vec!["sst_in_progress".to_owned()];
-    let world = World::with([cluster]);
+    let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
     let image = world.lock().cluster("db").image.clone();
     world
         .lock()
         .helpers
-        .unpullable
+        .unpullable_images
         .insert(format!("{image}@sha256:1"));
     let run = played(&server, &["rebuild", "db-2", "-y"], 1).await;
     assert!(
@@ -223,7 +230,8 @@ async fn a_change_that_was_surely_not_made_locks_nothing() {
     );
 }
 
-/// After `stop` the set was started by hand and scaled to 0 again: `start` refuses, and names the command that works.
+/// After `stop` the set was started by hand and scaled to 0 again: `start` refuses, and names the
+/// command that works.
 #[tokio::test]
 async fn an_outdated_record_of_a_stop_leads_to_a_recovery() {
     let world = stopped(false, true).await;
@@ -231,12 +239,12 @@ async fn an_outdated_record_of_a_stop_leads_to_a_recovery() {
         let mut locked = world.lock();
         let galera = locked.cluster("db").as_galera();
         let uuid = galera
-            .position(ordinal)
+            .recovered_position(ordinal)
             .split(':')
             .next()
             .unwrap()
             .to_owned();
-        galera.put_grastate(
+        galera.write_grastate(
             ordinal,
             &format!("version: 2.1\nuuid: {uuid}\nseqno: -1\nsafe_to_bootstrap: 0"),
         );
@@ -255,7 +263,7 @@ async fn an_outdated_record_of_a_stop_leads_to_a_recovery() {
         world
             .lock()
             .config_maps
-            .kept("kubectl-mariadb.db", "stopped")
+            .json_value("kubectl-mariadb.db", "stopped")
             .is_null()
     );
 }

@@ -1,8 +1,8 @@
-//! The plugin dies after a request that changes something, or loses its response: `operation resume` and the same command, run again,
-//! lead to the same end.
+//! The plugin dies after a request that changes something, or loses its response: `operation
+//! resume` and the same command, run again, lead to the same end.
 
 use super::*;
-use crate::support::cuts::points;
+use crate::support::interruptions::interruption_points;
 
 const RESUME: &[&str] = &["operation", "resume", "db", "-y"];
 
@@ -14,25 +14,30 @@ enum Fate {
 }
 
 /// The world behind an API server where one change has this fate.
-async fn serve(world: &Shared, number: usize, fate: Fate) -> (Server, Arc<Mutex<usize>>) {
-    let (count, own) = (Arc::new(Mutex::new(0)), world.clone());
+async fn serve(
+    world: &SharedWorld,
+    number: usize,
+    fate: Fate,
+) -> (FakeApiServer, Arc<Mutex<usize>>) {
+    let count = Arc::new(Mutex::new(0));
+    let own = world.clone();
     let seen = Arc::clone(&count);
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         let mut count = seen.lock().unwrap();
         let changes = matches!(request.method.as_str(), "POST" | "PATCH" | "DELETE")
-            && request.query("dryRun").is_none();
+            && request.query_param("dryRun").is_none();
         if fate == Fate::Dies && *count >= number && number > 0 {
-            return Answer::error(401, "Unauthorized");
+            return FakeResponse::error(401, "Unauthorized");
         }
         *count += usize::from(changes);
         let hit = changes && *count == number;
         if hit && fate == Fate::Never {
-            return Answer::Cut("");
+            return FakeResponse::Truncated("");
         }
-        let answer = own.answer(request);
+        let answer = own.respond(request);
         match fate {
-            Fate::Dies if hit => Answer::error(401, "Unauthorized"),
-            Fate::Lost if hit => Answer::Cut(""),
+            Fate::Dies if hit => FakeResponse::error(401, "Unauthorized"),
+            Fate::Lost if hit => FakeResponse::Truncated(""),
             _ => answer,
         }
     })
@@ -41,10 +46,14 @@ async fn serve(world: &Shared, number: usize, fate: Fate) -> (Server, Arc<Mutex<
 }
 
 /// Runs `args` with every fate of every change, and once more without an interruption.
-async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Shared, &str)) {
+async fn every_cut(
+    args: &[&str],
+    world: impl Fn() -> SharedWorld,
+    holds: impl Fn(&SharedWorld, &str),
+) {
     let whole = world();
     let (server, count) = serve(&whole, 0, Fate::Lost).await;
-    assert_eq!(run_quickly(&server, args).await.exit, 0);
+    assert_eq!(run_quickly(&server, args).await.exit_code, 0);
     let changes = *count.lock().unwrap();
     assert!(changes > 3, "{changes} changes");
     for (fate, resumes) in [
@@ -53,7 +62,7 @@ async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Sh
         (Fate::Lost, false),
         (Fate::Never, false),
     ] {
-        for number in points(changes) {
+        for number in interruption_points(changes) {
             let world = world();
             let (server, _) = serve(&world, number, fate).await;
             let first = run_quickly(&server, args).await;
@@ -61,19 +70,20 @@ async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Sh
             let jobs: Vec<String> = world
                 .lock()
                 .helpers
-                .alive()
+                .job_names()
                 .into_iter()
                 .map(str::to_owned)
                 .collect();
-            jobs.iter().for_each(|job| world.lock().helpers.end(job));
+            jobs.iter()
+                .for_each(|job| world.lock().helpers.expire_job(job));
             let clean = world.serve().await;
             let again = run_quickly(&clean, if resumes { RESUME } else { args }).await;
             let told = format!(
                 "{fate:?} {number}\n{}\n--- again\n{}",
-                first.text(&server),
-                again.text(&clean)
+                first.snapshot_text(&server),
+                again.snapshot_text(&clean)
             );
-            assert_eq!(again.exit, 0, "{told}");
+            assert_eq!(again.exit_code, 0, "{told}");
             holds(&world, &told);
             assert_nothing_is_left(&world);
         }
@@ -88,8 +98,8 @@ async fn a_prune_that_was_cut_off_is_run_again() {
             .lock()
             .cluster("db")
             .as_galera()
-            .put_foreign(4, 90_000);
-        world.lock().cluster("db").volumes.empty = [].into();
+            .set_foreign_history(4, 90_000);
+        world.lock().cluster("db").volumes.empty_ordinals = [].into();
         world
     };
     let loss = format!("--accept-data-loss=data-db-4:{FOREIGN}:90000");
@@ -106,11 +116,11 @@ async fn a_prune_that_was_cut_off_is_run_again() {
                 .map(|(ordinal, _)| *ordinal)
                 .collect();
             assert_eq!(left, [0, 1, 2], "{told}");
-            let mut once = cluster.volumes.deleted.clone();
+            let mut once = cluster.volumes.deleted_claims.clone();
             once.dedup();
             assert_eq!(
                 once.len(),
-                cluster.volumes.deleted.len(),
+                cluster.volumes.deleted_claims.len(),
                 "deleted twice: {told}"
             );
         },
@@ -120,7 +130,8 @@ async fn a_prune_that_was_cut_off_is_run_again() {
 
 #[tokio::test]
 async fn an_expansion_that_was_cut_off_is_run_again() {
-    let world = || World::with([Cluster::galera("shop", "db", 3).controlled(false)]);
+    let world =
+        || World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(false)]);
     every_cut(
         &["pvc", "expand", "db", "--size", "2Gi", "-y"],
         world,
@@ -128,7 +139,8 @@ async fn an_expansion_that_was_cut_off_is_run_again() {
             let mut world = world.lock();
             let volumes = &world.cluster("db").volumes;
             assert!(
-                (0..3).all(|ordinal| volumes.size(ordinal) == (2, 2)) && volumes.growing.is_empty(),
+                (0..3).all(|ordinal| volumes.size_gi(ordinal) == (2, 2))
+                    && volumes.pending_resizes.is_empty(),
                 "{told}"
             );
         },
@@ -137,21 +149,21 @@ async fn an_expansion_that_was_cut_off_is_run_again() {
 }
 
 /// A prune that has died just before its second deletion.
-async fn half_pruned() -> Shared {
+async fn half_pruned() -> SharedWorld {
     let world = scaled_in();
     let own = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         if deleted(&own).is_empty() {
-            own.answer(request)
+            own.respond(request)
         } else {
-            Answer::error(401, "Unauthorized")
+            FakeResponse::error(401, "Unauthorized")
         }
     })
     .await;
     assert_ne!(
         run_quickly(&server, &["pvc", "prune", "db", "-y"])
             .await
-            .exit,
+            .exit_code,
         0
     );
     assert_eq!(deleted(&world), ["data-db-3"]);
@@ -165,7 +177,7 @@ async fn a_resumed_prune_reads_the_volumes_again() {
         .lock()
         .cluster("db")
         .as_galera()
-        .put_foreign(4, 90_000);
+        .set_foreign_history(4, 90_000);
     let (exit, json) = document(&world, RESUME).await;
     assert_eq!(
         (exit, results(&json)),
@@ -195,10 +207,10 @@ async fn an_aborted_prune_keeps_the_remaining_volumes() {
 
 #[tokio::test]
 async fn a_running_expansion_does_not_delay_another_operation() {
-    let world = World::with([Cluster::galera("shop", "db", 3).controlled(false)]);
-    world.lock().cluster("db").volumes.stuck = Some(0);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(false)]);
+    world.lock().cluster("db").volumes.stuck_expansion = Some(0);
     let stopping = async {
-        for _ in (0..3000).take_while(|_| world.lock().cluster("db").volumes.size(0).0 == 1) {
+        for _ in (0..3000).take_while(|_| world.lock().cluster("db").volumes.size_gi(0).0 == 1) {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
         played(&world, &["stop", "db", "-y"], 0).await
@@ -211,13 +223,13 @@ async fn a_running_expansion_does_not_delay_another_operation() {
         stopping
     );
     assert_eq!((exit, &json["code"]), (5, &json!("MDB762")), "{json:#}");
-    assert_eq!(world.lock().cluster("db").volumes.size(1), (1, 1));
+    assert_eq!(world.lock().cluster("db").volumes.size_gi(1), (1, 1));
 }
 
 #[tokio::test]
 async fn a_resumed_prune_ends_if_an_autoscaler_has_appeared() {
     let world = half_pruned().await;
-    world.lock().horizontal = vec![
+    world.lock().horizontal_autoscalers = vec![
         json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } }),
     ];
     assert!(played(&world, RESUME, 5).await.stdout.contains("MDB704"));
@@ -227,7 +239,7 @@ async fn a_resumed_prune_ends_if_an_autoscaler_has_appeared() {
         world
             .lock()
             .config_maps
-            .kept("kubectl-mariadb.db", "history")
+            .json_value("kubectl-mariadb.db", "history")
             .is_null(),
         "older versions can read the journal"
     );

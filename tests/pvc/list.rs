@@ -7,17 +7,17 @@ const LIST: &[&str] = &["pvc", "list"];
 #[tokio::test]
 async fn every_pvc_is_listed_with_what_is_known_of_it() {
     let world = scaled_in();
-    world.lock().cluster("db").volumes.others = vec![
-        claim("data-old-0", &json!({})),
-        claim(
+    world.lock().cluster("db").volumes.other_claims = vec![
+        standalone_claim("data-old-0", &json!({})),
+        standalone_claim(
             "storage-gone-1",
             &json!({ "pvc.k8s.mariadb.com/role": "storage" }),
         ),
-        claim(
+        standalone_claim(
             "data-pg-0",
             &json!({ "app.kubernetes.io/name": "postgresql" }),
         ),
-        claim("uploads", &json!({})),
+        standalone_claim("uploads", &json!({})),
     ];
     insta::assert_snapshot!("list", shown(&world, LIST).await);
     insta::assert_snapshot!(
@@ -42,7 +42,7 @@ async fn unused_volumes_are_read_after_a_question() {
         .lock()
         .cluster("db")
         .as_galera()
-        .put_foreign(4, 90_000);
+        .set_foreign_history(4, 90_000);
     insta::assert_snapshot!(
         "list_inspected",
         shown(&world, &["pvc", "list", "db", "--inspect", "-y"]).await
@@ -81,7 +81,7 @@ async fn unused_volumes_are_read_after_a_question() {
     assert_eq!(
         run_at_terminal(&server, &["pvc", "list", "db", "--inspect"], "n\n")
             .await
-            .exit,
+            .exit_code,
         7
     );
     assert_eq!(
@@ -101,17 +101,15 @@ async fn what_a_left_over_volume_is_worth_depends_on_the_members() {
     let world = scaled_in();
     world.lock().cluster("db").crash_loop(1);
     let (_, json) = document(&world, &["pvc", "list", "db", "--inspect", "-y"]).await;
-    let (verdict, because) = (
-        &json["items"][3]["verdict"],
-        json["items"][3]["because"].as_str().unwrap(),
-    );
+    let verdict = &json["items"][3]["verdict"];
+    let because = json["items"][3]["because"].as_str().unwrap();
     assert!(
         verdict == "keep" && because.contains("the cluster is not healthy"),
         "{because}"
     );
     // In use while its pod is crash-looping, and wanted without a pod.
     assert_eq!(json["items"][1]["verdict"], "inUse");
-    world.lock().cluster("db").member(1).pod = Pod::Absent;
+    world.lock().cluster("db").member(1).pod = PodState::Absent;
     let (_, json) = document(&world, &["pvc", "list", "db"]).await;
     assert_eq!(json["items"][1]["verdict"], "wanted");
 }
@@ -119,11 +117,12 @@ async fn what_a_left_over_volume_is_worth_depends_on_the_members() {
 #[tokio::test]
 async fn a_cluster_that_is_gone_is_found_by_its_volumes() {
     let world = scaled_in();
-    world.lock().cluster("db").volumes.others = vec![
-        claim("data-old-0", &json!({})),
-        claim("data-old-1", &json!({})),
+    world.lock().cluster("db").volumes.other_claims = vec![
+        standalone_claim("data-old-0", &json!({})),
+        standalone_claim("data-old-1", &json!({})),
     ];
-    world.lock().cluster("db").volumes.guests = vec![("copy".to_owned(), "data-old-1".to_owned())];
+    world.lock().cluster("db").volumes.guest_pods =
+        vec![("copy".to_owned(), "data-old-1".to_owned())];
     let (exit, json) = document(&world, &["pvc", "list", "old"]).await;
     assert_eq!(
         (exit, json["items"].as_array().unwrap().len()),
@@ -145,16 +144,17 @@ async fn a_cluster_that_is_gone_is_found_by_its_volumes() {
     );
 }
 
-/// Two clusters with the same name, and volumes of deleted clusters: each is judged by the members in its own namespace.
+/// Two clusters with the same name, and volumes of deleted clusters: each is judged by the members
+/// in its own namespace.
 #[tokio::test]
 async fn the_pvcs_of_all_namespaces_take_as_many_requests_as_those_of_one() {
-    let mut here = Cluster::galera("shop", "db", 4).controlled(false);
+    let mut here = SimCluster::galera("shop", "db", 4).with_controller(false);
     here.scale(3);
-    here.volumes.others = vec![claim("data-old-0", &json!({}))];
-    let world = World::with([
+    here.volumes.other_claims = vec![standalone_claim("data-old-0", &json!({}))];
+    let world = World::with_clusters([
         here,
-        Cluster::replication("billing", "users", 2),
-        Cluster::galera("audit", "db", 3),
+        SimCluster::replication("billing", "users", 2),
+        SimCluster::galera("audit", "db", 3),
     ]);
     let text = shown(&world, &["pvc", "list", "-A"]).await;
     insta::assert_snapshot!("list_everywhere", text);
@@ -181,7 +181,10 @@ async fn the_pvcs_of_all_namespaces_take_as_many_requests_as_those_of_one() {
             ("shop", "data-old-0")
         )
     );
-    assert!(json["namespace"].is_null() && run.exit == 0, "{json:#}");
+    assert!(
+        json["namespace"].is_null() && run.exit_code == 0,
+        "{json:#}"
+    );
     assert_eq!(
         json["items"][8]["verdict"], "keep",
         "db of shop has three replicas"
@@ -189,7 +192,7 @@ async fn the_pvcs_of_all_namespaces_take_as_many_requests_as_those_of_one() {
     let lists = |path: &str| {
         server
             .log()
-            .text()
+            .render()
             .lines()
             .filter(|line| line.contains(path))
             .count()
@@ -201,7 +204,7 @@ async fn the_pvcs_of_all_namespaces_take_as_many_requests_as_those_of_one() {
         ),
         (2, 1),
         "{}",
-        server.log().text()
+        server.log().render()
     );
     assert!(world.lock().helpers.created.is_empty());
     for args in [
@@ -209,9 +212,9 @@ async fn the_pvcs_of_all_namespaces_take_as_many_requests_as_those_of_one() {
         &["pvc", "list", "-A", "--inspect"],
         &["pvc", "prune", "-A"],
     ] {
-        assert_eq!(run_quickly(&server, args).await.exit, 2, "{args:?}");
+        assert_eq!(run_quickly(&server, args).await.exit_code, 2, "{args:?}");
     }
-    let nothing = World::with([]);
+    let nothing = World::with_clusters([]);
     let text = shown(&nothing, &["pvc", "list", "-A"]).await;
     assert!(
         text.contains("No PVC of a MariaDB StatefulSet found in any namespace."),
@@ -222,18 +225,18 @@ async fn the_pvcs_of_all_namespaces_take_as_many_requests_as_those_of_one() {
 #[tokio::test]
 async fn missing_permissions_are_named() {
     let world = scaled_in();
-    world.lock().denied = ["get persistentvolumes"].into();
+    world.lock().denied_permissions = ["get persistentvolumes"].into();
     insta::assert_snapshot!(
         "list_without_volumes",
         shown(&world, &["pvc", "list", "db"]).await
     );
-    world.lock().denied = ["list persistentvolumeclaims"].into();
+    world.lock().denied_permissions = ["list persistentvolumeclaims"].into();
     let run = played(&world, &["pvc", "list", "db"], 8).await;
     assert!(
         run.stderr.contains("list persistentvolumeclaims"),
         "{}",
         run.stderr
     );
-    world.lock().denied = ["get pods/exec"].into();
+    world.lock().denied_permissions = ["get pods/exec"].into();
     assert_eq!(document(&world, &["pvc", "list", "db"]).await.0, 8);
 }

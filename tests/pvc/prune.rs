@@ -33,8 +33,8 @@ async fn what_is_ahead_foreign_or_unknown_stays_with_its_reason() {
     {
         let mut world = world.lock();
         let cluster = world.cluster("db");
-        cluster.as_galera().put_foreign(4, 90_000);
-        cluster.volumes.reclaim = "Retain";
+        cluster.as_galera().set_foreign_history(4, 90_000);
+        cluster.volumes.reclaim_policy = "Retain";
     }
     insta::assert_snapshot!("pruned_in_part", shown(&world, PRUNE).await);
     assert_eq!(deleted(&world), ["data-db-3"]);
@@ -67,7 +67,7 @@ async fn what_is_ahead_foreign_or_unknown_stays_with_its_reason() {
 /// The contents of the volume of db-4, and the words that accept its loss.
 async fn kept(grastate: &'static str) -> (String, String) {
     let world = scaled_in();
-    world.lock().cluster("db").member(4).grastate = Some(grastate);
+    world.lock().cluster("db").member(4).grastate_override = Some(grastate);
     let (exit, json) = document(&world, PRUNE).await;
     assert_eq!(
         (exit, deleted(&world)),
@@ -101,7 +101,7 @@ async fn unknown_is_kept_whatever_the_reason() {
     let world = scaled_in();
     world.lock().cluster("db").as_galera().start(4);
     world.lock().cluster("db").as_galera().kill(&[4]);
-    world.lock().cluster("db").member(4).grastate =
+    world.lock().cluster("db").member(4).grastate_override =
         Some("uuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: 3\nsafe_to_bootstrap: 0\n");
     let (_, json) = document(&world, PRUNE).await;
     assert_eq!(
@@ -120,11 +120,11 @@ async fn unknown_is_kept_whatever_the_reason() {
 
 #[tokio::test]
 async fn an_empty_volume_goes_also_where_positions_are_unknown() {
-    let mut cluster = Cluster::replication("shop", "db", 5);
+    let mut cluster = SimCluster::replication("shop", "db", 5);
     cluster.scale(3);
-    cluster.member(3).killed = true;
-    cluster.volumes.empty = [4].into();
-    let world = World::with([cluster]);
+    cluster.member(3).was_killed = true;
+    cluster.volumes.empty_ordinals = [4].into();
+    let world = World::with_clusters([cluster]);
     insta::assert_snapshot!("replication", shown(&world, PRUNE).await);
     assert_eq!(deleted(&world), ["data-db-4"]);
     let (exit, json) = document(&world, PRUNE).await;
@@ -143,7 +143,8 @@ async fn an_empty_volume_goes_also_where_positions_are_unknown() {
 #[tokio::test]
 async fn a_volume_that_another_pod_mounts_is_neither_read_nor_deleted() {
     let world = scaled_in();
-    world.lock().cluster("db").volumes.guests = vec![("dump".to_owned(), "data-db-4".to_owned())];
+    world.lock().cluster("db").volumes.guest_pods =
+        vec![("dump".to_owned(), "data-db-4".to_owned())];
     let (exit, json) = document(&world, PRUNE).await;
     assert_eq!(
         (exit, results(&json)),
@@ -157,7 +158,7 @@ async fn a_volume_that_another_pod_mounts_is_neither_read_nor_deleted() {
     assert_eq!(world.lock().helpers.created.len(), 1);
 }
 
-async fn refused(world: &Shared, code: &str) -> Value {
+async fn refused(world: &SharedWorld, code: &str) -> Value {
     let (exit, json) = document(world, PRUNE).await;
     assert_eq!((exit, json["code"].as_str()), (5, Some(code)), "{json:#}");
     assert_eq!(deleted(world), Vec::<String>::new());
@@ -178,14 +179,18 @@ async fn nothing_goes_while_the_cluster_is_not_whole() {
     world.lock().cluster("db").as_galera().disconnect(2);
     refused(&world, "MDB756").await;
     let split = scaled_in();
-    split.lock().cluster("db").as_galera().cut(&[&[0, 1], &[2]]);
+    split
+        .lock()
+        .cluster("db")
+        .as_galera()
+        .partition_network(&[&[0, 1], &[2]]);
     split.lock().cluster("db").as_galera().pc_bootstrap(2);
     refused(&split, "MDB756").await;
 }
 
 #[tokio::test]
 async fn nothing_is_left_over_of_a_cluster_that_is_stopped() {
-    let world = World::with([Cluster::galera("shop", "db", 3).controlled(false)]);
+    let world = World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(false)]);
     played(&world, &["stop", "db", "-y"], 0).await;
     world.lock().helpers.created.clear();
     let json = refused(&world, "MDB755").await;
@@ -196,7 +201,8 @@ async fn nothing_is_left_over_of_a_cluster_that_is_stopped() {
     let zero = scaled_in();
     zero.lock().cluster("db").scale(0);
     refused(&zero, "MDB755").await;
-    let operated = World::with([Cluster::galera("shop", "db", 3).managed()]);
+    let operated =
+        World::with_clusters([SimCluster::galera("shop", "db", 3).with_passive_operator()]);
     operated.lock().cluster("db").scale(2);
     refused(&operated, "MDB755").await;
 }
@@ -207,29 +213,33 @@ async fn an_unfinished_operation_and_an_autoscaler_come_first() {
     let server = world.serve().await;
     // The plugin that stops the cluster dies after the first step.
     let first = Arc::new(Mutex::new(false));
-    let (own, seen) = (world.clone(), Arc::clone(&first));
-    let dying = Server::start(move |request| {
+    let own = world.clone();
+    let seen = Arc::clone(&first);
+    let dying = FakeApiServer::start(move |request| {
         let mut dead = seen.lock().unwrap();
         if *dead {
-            return Answer::error(401, "Unauthorized");
+            return FakeResponse::error(401, "Unauthorized");
         }
         *dead = request.method == "PATCH"
             && request.path.contains("/statefulsets/")
-            && request.query("dryRun").is_none();
-        own.answer(request)
+            && request.query_param("dryRun").is_none();
+        own.respond(request)
     })
     .await;
-    assert_ne!(run_quickly(&dying, &["stop", "db", "-y"]).await.exit, 0);
+    assert_ne!(
+        run_quickly(&dying, &["stop", "db", "-y"]).await.exit_code,
+        0
+    );
     assert!(*first.lock().unwrap());
     let run = run_quickly(&server, PRUNE).await;
     assert!(
-        run.exit == 5 && run.stdout.contains("MDB701"),
+        run.exit_code == 5 && run.stdout.contains("MDB701"),
         "{}",
-        run.text(&server)
+        run.snapshot_text(&server)
     );
     assert_eq!(deleted(&world), Vec::<String>::new());
     let scaled = scaled_in();
-    scaled.lock().horizontal = vec![
+    scaled.lock().horizontal_autoscalers = vec![
         json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } }),
     ];
     refused(&scaled, "MDB704").await;
@@ -241,16 +251,16 @@ async fn the_questions_are_two_and_each_may_be_answered_with_no() {
     let server = world.serve().await;
     let nobody = run_quickly(&server, &["pvc", "prune", "db"]).await;
     assert!(
-        nobody.exit == 5 && nobody.stdout.contains("add -y"),
+        nobody.exit_code == 5 && nobody.stdout.contains("add -y"),
         "{}",
-        nobody.text(&server)
+        nobody.snapshot_text(&server)
     );
     assert!(world.lock().helpers.created.is_empty());
     insta::assert_snapshot!(
         "declined",
         run_at_terminal(&server, &["pvc", "prune", "db"], "y\nn\n")
             .await
-            .text(&server)
+            .snapshot_text(&server)
     );
     assert_eq!(deleted(&world), Vec::<String>::new());
     assert_nothing_is_left(&world);
@@ -287,7 +297,7 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         (|world| world.cluster("db").crash_loop(1), "db-1"),
         (
             |world| {
-                world.cluster("db").volumes.guests =
+                world.cluster("db").volumes.guest_pods =
                     vec![("dump".to_owned(), "data-db-4".to_owned())];
             },
             "used by dump",
@@ -297,11 +307,11 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         let world = scaled_in();
         let own = world.clone();
         // As soon as the first one is deleted.
-        let server = Server::start(move |request| {
-            let answer = own.answer(request);
+        let server = FakeApiServer::start(move |request| {
+            let answer = own.respond(request);
             if request.method == "DELETE"
                 && request.path.ends_with("/data-db-3")
-                && request.query("dryRun").is_none()
+                && request.query_param("dryRun").is_none()
             {
                 change(&mut own.lock());
             }
@@ -311,7 +321,7 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         let run = run_quickly(&server, &[PRUNE, &["-o", "json"]].concat()).await;
         let json: Value = serde_json::from_str(&run.stdout).unwrap();
         assert_eq!(
-            (run.exit, results(&json)),
+            (run.exit_code, results(&json)),
             (
                 5,
                 vec![("data-db-3", "deleted"), ("data-db-4", "notReached")]
@@ -333,10 +343,12 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
 #[tokio::test]
 async fn an_operation_that_was_begun_meanwhile_ends_it() {
     let world = scaled_in();
-    let (own, other) = (world.clone(), world.serve().await);
+    let own = world.clone();
+    let other = world.serve().await;
     let begun = Arc::new(Mutex::new(false));
-    // Just before it is written to the journal, another operation begins, and ends or dies: both change the journal.
-    let server = Server::start(move |request| {
+    // Just before it is written to the journal, another operation begins, and ends or dies: both
+    // change the journal.
+    let server = FakeApiServer::start(move |request| {
         let mut begun = begun.lock().unwrap();
         if !*begun && request.method == "POST" && request.path.ends_with("/configmaps") {
             *begun = true;
@@ -346,18 +358,18 @@ async fn an_operation_that_was_begun_meanwhile_ends_it() {
             });
             own.lock().config_maps.create("shop", map);
         }
-        own.answer(request)
+        own.respond(request)
     })
     .await;
     let run = run_quickly(&server, PRUNE).await;
     assert!(
-        run.exit == 5 && run.stdout.contains("MDB762"),
+        run.exit_code == 5 && run.stdout.contains("MDB762"),
         "{}",
-        run.text(&server)
+        run.snapshot_text(&server)
     );
     assert_eq!(deleted(&world), Vec::<String>::new());
     // The next run reads everything again.
-    assert_eq!(run_quickly(&other, PRUNE).await.exit, 0);
+    assert_eq!(run_quickly(&other, PRUNE).await.exit_code, 0);
     assert_eq!(deleted(&world).len(), 2);
 }
 
@@ -376,14 +388,14 @@ async fn missing_permissions_end_it_before_anything_is_deleted() {
         "delete persistentvolumeclaims",
     ] {
         let world = scaled_in();
-        world.lock().denied = [right].into();
+        world.lock().denied_permissions = [right].into();
         let run = played(&world, PRUNE, 8).await;
         assert!(run.stderr.contains(right), "{right}: {}", run.stderr);
         assert_eq!(deleted(&world), Vec::<String>::new());
     }
     // It is then unknown whether the data is deleted with the PVC.
     let world = scaled_in();
-    world.lock().denied = ["get persistentvolumes"].into();
+    world.lock().denied_permissions = ["get persistentvolumes"].into();
     let run = played(&world, PRUNE, 0).await;
     assert!(
         run.stdout.contains("its data is probably deleted as well"),
@@ -403,14 +415,14 @@ async fn kubernetes_own_deletion_is_reported() {
 /// The last position in the log of a replica, when it was stopped, shows what its volume holds.
 #[tokio::test]
 async fn what_every_server_has_logged_goes_and_what_a_former_primary_wrote_alone_stays() {
-    let mut cluster = Cluster::replication("shop", "db", 6).controlled(false);
+    let mut cluster = SimCluster::replication("shop", "db", 6).with_controller(false);
     cluster.as_replication().write(0, 5);
     cluster.scale(3);
     cluster.as_replication().write(0, 4);
     // No other server had received these from it.
     cluster.as_replication().write(4, 2);
-    cluster.member(5).killed = true;
-    let world = World::with([cluster]);
+    cluster.member(5).was_killed = true;
+    let world = World::with_clusters([cluster]);
     insta::assert_snapshot!("replicas_pruned", shown(&world, PRUNE).await);
     assert_eq!(deleted(&world), ["data-db-3"]);
     let (_, json) = document(&world, PRUNE).await;
@@ -443,18 +455,18 @@ async fn what_every_server_has_logged_goes_and_what_a_former_primary_wrote_alone
 #[tokio::test]
 async fn a_volume_that_is_ahead_stays_when_the_members_pass_its_seqno() {
     let world = scaled_in();
-    world.lock().cluster("db").member(4).grastate =
+    world.lock().cluster("db").member(4).grastate_override =
         Some("uuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: 50\nsafe_to_bootstrap: 0\n");
     let own = world.clone();
-    let server = Server::start(move |request| {
+    let server = FakeApiServer::start(move |request| {
         if request.method == "DELETE" && request.path.contains("/jobs/") {
             own.lock().cluster("db").as_galera().write(0, 100);
         }
-        own.answer(request)
+        own.respond(request)
     })
     .await;
     assert_eq!(
-        (run_quickly(&server, PRUNE).await.exit, deleted(&world)),
+        (run_quickly(&server, PRUNE).await.exit_code, deleted(&world)),
         (0, vec!["data-db-3".to_owned()])
     );
 }

@@ -1,4 +1,4 @@
-//! An object store that speaks as much of the protocol of S3 as backups need.
+//! A fake object store that implements as much of the S3 protocol as backups need.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,54 +19,55 @@ use tokio::net::TcpListener;
 pub const REGION: &str = "eu-north-9";
 
 #[derive(Default)]
-pub struct Objects {
-    pub kept: BTreeMap<String, Vec<u8>>,
-    /// The parts of uploads that are not complete, by their numbers.
-    pub parts: BTreeMap<String, BTreeMap<u32, Vec<u8>>>,
-    /// Every write fails with this code.
-    pub refuses: Option<&'static str>,
-    /// The next requests fail with status 503.
-    pub busy_for: u32,
+pub struct BucketState {
+    pub stored: BTreeMap<String, Vec<u8>>,
+    /// The parts of incomplete uploads, by key and part number.
+    pub pending_parts: BTreeMap<String, BTreeMap<u32, Vec<u8>>>,
+    /// If set, every write fails with this error code.
+    pub write_error_code: Option<&'static str>,
+    /// How many of the next requests fail with status 503.
+    pub busy_request_count: u32,
     /// The connection of each download of a backup breaks after this many bytes.
-    pub breaks_after: Option<usize>,
+    pub break_download_after: Option<usize>,
     /// The method and the path of every request.
     pub requests: Vec<String>,
 }
 
-/// With one bucket, `shop`, and one key, `id`. It also issues that key, as STS and the metadata
-/// service of EC2 do.
-pub struct Store {
+/// A fake S3 server with one bucket, `shop`, and one access key, `id`. It also issues that key, as
+/// STS and the EC2 metadata service do.
+pub struct FakeObjectStore {
     pub url: String,
-    pub objects: Arc<Mutex<Objects>>,
-    accepting: tokio::task::JoinHandle<()>,
+    pub objects: Arc<Mutex<BucketState>>,
+    accept_task: tokio::task::JoinHandle<()>,
 }
 
-impl Drop for Store {
+impl Drop for FakeObjectStore {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
     }
 }
 
-impl Store {
+impl FakeObjectStore {
     pub async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let objects = Arc::new(Mutex::new(Objects::default()));
+        let objects = Arc::new(Mutex::new(BucketState::default()));
         let shared = Arc::clone(&objects);
-        let accepting = tokio::spawn(async move {
+        let accept_task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let shared = Arc::clone(&shared);
-                let answer = service_fn(move |request| answered(request, Arc::clone(&shared)));
+                let service =
+                    service_fn(move |request| handle_request(request, Arc::clone(&shared)));
                 tokio::spawn(
                     hyper::server::conn::http1::Builder::new()
-                        .serve_connection(TokioIo::new(stream), answer),
+                        .serve_connection(TokioIo::new(stream), service),
                 );
             }
         });
         Self {
             url,
             objects,
-            accepting,
+            accept_task,
         }
     }
 
@@ -79,16 +80,16 @@ impl Store {
     }
 }
 
-async fn answered(
+async fn handle_request(
     request: http::Request<Incoming>,
-    objects: Arc<Mutex<Objects>>,
+    objects: Arc<Mutex<BucketState>>,
 ) -> Result<Response<UnsyncBoxBody<Bytes, io::Error>>, Infallible> {
     let (request, body) = request.into_parts();
     let body = body.collect().await.map(|body| body.to_bytes().to_vec());
     let mut objects = objects.lock().unwrap();
     let (mut status, mut text) = match body {
-        Ok(body) => objects.answer(&request, body),
-        Err(_) => error(StatusCode::BAD_REQUEST, "IncompleteBody"),
+        Ok(body) => objects.respond(&request, body),
+        Err(_) => error_response(StatusCode::BAD_REQUEST, "IncompleteBody"),
     };
 
     let mut response = Response::builder()
@@ -105,7 +106,7 @@ async fn answered(
 
     let is_download = request.uri.query().is_none() && !request.uri.path().ends_with(".json");
     let limit = objects
-        .breaks_after
+        .break_download_after
         .filter(|limit| is_download && text.len() > *limit);
     text.truncate(limit.unwrap_or(usize::MAX));
     let breaking = stream::iter(limit).then(async |_| {
@@ -123,16 +124,16 @@ fn header<'a>(request: &'a Parts, name: &str) -> &'a str {
     value.map_or("", |value| value.to_str().unwrap())
 }
 
-fn error(status: StatusCode, code: &str) -> (StatusCode, Vec<u8>) {
+fn error_response(status: StatusCode, code: &str) -> (StatusCode, Vec<u8>) {
     (status, format!("<Error><Code>{code}</Code></Error>").into())
 }
 
-fn ok(text: impl Into<Vec<u8>>) -> (StatusCode, Vec<u8>) {
+fn ok_response(text: impl Into<Vec<u8>>) -> (StatusCode, Vec<u8>) {
     (StatusCode::OK, text.into())
 }
 
 fn issue_credentials(path: &str) -> (StatusCode, Vec<u8>) {
-    ok(match path {
+    ok_response(match path {
         "/" => {
             "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
              <AccessKeyId>id</AccessKeyId><SecretAccessKey>secret</SecretAccessKey>\
@@ -146,9 +147,10 @@ fn issue_credentials(path: &str) -> (StatusCode, Vec<u8>) {
     })
 }
 
-impl Objects {
-    fn answer(&mut self, request: &Parts, body: Vec<u8>) -> (StatusCode, Vec<u8>) {
-        let (method, path) = (request.method.as_str(), request.uri.path());
+impl BucketState {
+    fn respond(&mut self, request: &Parts, body: Vec<u8>) -> (StatusCode, Vec<u8>) {
+        let method = request.method.as_str();
+        let path = request.uri.path();
         self.requests.push(format!("{method} {path}"));
         let Some(key) = path.strip_prefix("/shop") else {
             return issue_credentials(path);
@@ -161,77 +163,85 @@ impl Objects {
 
         let signature = header(request, "authorization");
         if !signature.contains("Credential=id/") {
-            return error(StatusCode::FORBIDDEN, "InvalidAccessKeyId");
+            return error_response(StatusCode::FORBIDDEN, "InvalidAccessKeyId");
         }
         if !signature.contains(REGION) {
-            return error(StatusCode::BAD_REQUEST, "AuthorizationHeaderMalformed");
+            return error_response(StatusCode::BAD_REQUEST, "AuthorizationHeaderMalformed");
         }
-        if let Some(remaining) = self.busy_for.checked_sub(1) {
-            self.busy_for = remaining;
-            return error(StatusCode::SERVICE_UNAVAILABLE, "SlowDown");
+        if let Some(remaining) = self.busy_request_count.checked_sub(1) {
+            self.busy_request_count = remaining;
+            return error_response(StatusCode::SERVICE_UNAVAILABLE, "SlowDown");
         }
-        if let Some(code) = self.refuses.filter(|_| matches!(method, "PUT" | "POST")) {
-            return error(StatusCode::FORBIDDEN, code);
+        if let Some(code) = self
+            .write_error_code
+            .filter(|_| matches!(method, "PUT" | "POST"))
+        {
+            return error_response(StatusCode::FORBIDDEN, code);
         }
-        // As with Object Lock.
+        // Require a checksum, as a bucket with Object Lock does.
         if method == "PUT" && header(request, "x-amz-checksum-sha256").is_empty() {
-            return error(StatusCode::BAD_REQUEST, "MissingContentMD5");
+            return error_response(StatusCode::BAD_REQUEST, "MissingContentMD5");
         }
 
-        let has = |name: &str| query.contains_key(name);
+        let has_parameter = |name: &str| query.contains_key(name);
         match method {
-            "POST" if has("uploads") => {
-                self.parts.insert(key, BTreeMap::new());
-                ok(
+            "POST" if has_parameter("uploads") => {
+                self.pending_parts.insert(key, BTreeMap::new());
+                ok_response(
                     "<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>",
                 )
             }
-            "POST" => self.complete(key),
-            "PUT" if has("partNumber") => {
+            "POST" => self.complete_upload(key),
+            "PUT" if has_parameter("partNumber") => {
                 let number = query["partNumber"].parse().unwrap();
-                self.parts
+                self.pending_parts
                     .get_mut(&key)
                     .map(|parts| parts.insert(number, body));
-                ok("")
+                ok_response("")
             }
             "PUT" => {
-                self.kept.insert(key, body);
-                ok("")
+                self.stored.insert(key, body);
+                ok_response("")
             }
             "DELETE" => {
-                if self.parts.remove(&key).is_none() {
-                    self.kept.remove(&key);
+                if self.pending_parts.remove(&key).is_none() {
+                    self.stored.remove(&key);
                 }
                 (StatusCode::NO_CONTENT, Vec::new())
             }
-            _ if has("list-type") => ok(self.list(
+            _ if has_parameter("list-type") => ok_response(self.list_objects(
                 query.get("prefix").map_or("", String::as_str),
-                has("delimiter"),
+                has_parameter("delimiter"),
             )),
-            _ => match self.kept.get(&key) {
-                Some(bytes) => ok(bytes.clone()),
-                None => error(StatusCode::NOT_FOUND, "NoSuchKey"),
+            _ => match self.stored.get(&key) {
+                Some(bytes) => ok_response(bytes.clone()),
+                None => error_response(StatusCode::NOT_FOUND, "NoSuchKey"),
             },
         }
     }
 
-    fn complete(&mut self, key: String) -> (StatusCode, Vec<u8>) {
-        let parts: Vec<Vec<u8>> = self.parts.remove(&key).unwrap().into_values().collect();
-        // As in Cloudflare R2.
+    fn complete_upload(&mut self, key: String) -> (StatusCode, Vec<u8>) {
+        let parts: Vec<Vec<u8>> = self
+            .pending_parts
+            .remove(&key)
+            .unwrap()
+            .into_values()
+            .collect();
+        // All parts but the last must have the same size, as in Cloudflare R2.
         if parts
             .iter()
             .rev()
             .skip(1)
             .any(|part| part.len() != parts[0].len())
         {
-            return error(StatusCode::BAD_REQUEST, "InvalidPart");
+            return error_response(StatusCode::BAD_REQUEST, "InvalidPart");
         }
-        self.kept.insert(key, parts.concat());
-        ok("<CompleteMultipartUploadResult><ETag>e</ETag></CompleteMultipartUploadResult>")
+        self.stored.insert(key, parts.concat());
+        ok_response("<CompleteMultipartUploadResult><ETag>e</ETag></CompleteMultipartUploadResult>")
     }
 
-    fn list(&self, prefix: &str, stops_at_folders: bool) -> String {
-        let listed = self.kept.iter().filter_map(|(key, bytes)| {
+    fn list_objects(&self, prefix: &str, stops_at_folders: bool) -> String {
+        let listed = self.stored.iter().filter_map(|(key, bytes)| {
             let is_hidden = key.strip_prefix(prefix)?.contains('/') && stops_at_folders;
             (!is_hidden).then(|| {
                 format!(

@@ -1,4 +1,4 @@
-//! The requests, in rounds.
+//! A log of the requests to the fake API server, grouped into rounds.
 
 use std::fmt::Write as _;
 use std::sync::Mutex;
@@ -6,59 +6,65 @@ use std::time::{Duration, Instant};
 
 use super::Request;
 
-/// The delay of a server whose rounds a test compares: longer than a busy machine takes between the requests of one round.
-pub const ROUND: Duration = Duration::from_millis(500);
+/// The response delay for tests that compare rounds. It is longer than a busy machine takes between
+/// the requests of one round.
+pub const ROUND_DELAY: Duration = Duration::from_millis(500);
 
 /// Every request in order of arrival.
 #[derive(Default)]
-pub struct Log(Mutex<Vec<Entry>>);
+pub struct ReceivedRequests(Mutex<Vec<ReceivedRequest>>);
 
-struct Entry {
+struct ReceivedRequest {
     line: String,
-    asked: Instant,
-    answered: Option<Instant>,
+    requested_at: Instant,
+    responded_at: Option<Instant>,
 }
 
-impl Log {
+impl ReceivedRequests {
     /// Records a request; returns its index.
-    pub fn asked(&self, request: &Request) -> usize {
+    pub fn record_request(&self, request: &Request) -> usize {
         let mut entries = self.0.lock().unwrap();
-        entries.push(Entry {
-            line: line(request),
-            asked: Instant::now(),
-            answered: None,
+        entries.push(ReceivedRequest {
+            line: format_request(request),
+            requested_at: Instant::now(),
+            responded_at: None,
         });
         entries.len() - 1
     }
 
-    pub fn answered(&self, place: usize) {
-        self.0.lock().unwrap()[place].answered = Some(Instant::now());
+    pub fn record_response(&self, index: usize) {
+        self.0.lock().unwrap()[index].responded_at = Some(Instant::now());
     }
 
-    /// The requests grouped in rounds: one that was sent before any response of a round cannot depend on it, so it belongs to
-    /// that round. Rounds are distinct only if responses are delayed by more than the time between requests.
+    /// The requests grouped in rounds: one that was sent before any response of a round cannot
+    /// depend on it, so it belongs to that round. Rounds are distinct only if responses are delayed
+    /// by more than the time between requests.
     pub fn rounds(&self) -> Vec<Vec<String>> {
         let entries = self.0.lock().unwrap();
         let mut rounds: Vec<Vec<String>> = Vec::new();
-        let mut first_answer: Option<Instant> = None;
+        let mut first_response: Option<Instant> = None;
         for entry in entries.iter() {
-            let next =
-                rounds.is_empty() || first_answer.is_some_and(|answer| entry.asked >= answer);
-            if next {
+            let starts_new_round = rounds.is_empty()
+                || first_response.is_some_and(|responded_at| entry.requested_at >= responded_at);
+            if starts_new_round {
                 rounds.push(Vec::new());
-                first_answer = None;
+                first_response = None;
             }
             rounds.last_mut().unwrap().push(entry.line.clone());
-            first_answer = [first_answer, entry.answered].into_iter().flatten().min();
+            first_response = [first_response, entry.responded_at]
+                .into_iter()
+                .flatten()
+                .min();
         }
+
         for round in &mut rounds {
             round.sort();
         }
         rounds
     }
 
-    /// For snapshots: no ports, no headers, no secrets.
-    pub fn text(&self) -> String {
+    /// Renders the rounds for snapshots, without ports, headers or secrets.
+    pub fn render(&self) -> String {
         let mut text = String::new();
         for (number, round) in self.rounds().iter().enumerate() {
             writeln!(text, "round {}", number + 1).unwrap();
@@ -74,8 +80,9 @@ impl Log {
     }
 }
 
-/// `GET /path?a=b`, parameters decoded and sorted; what an exec runs in its own order, scripts cut short.
-fn line(request: &Request) -> String {
+/// Formats a request as `GET /path?a=b`, with decoded and sorted parameters. The arguments of an
+/// exec keep their order, and scripts are elided.
+fn format_request(request: &Request) -> String {
     let mut line = format!("{} {}", request.method, request.path);
     let mut parameters: Vec<String> = request
         .query
@@ -84,17 +91,23 @@ fn line(request: &Request) -> String {
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
     parameters.sort();
+
     if !parameters.is_empty() {
         write!(line, "?{}", parameters.join("&")).unwrap();
     }
-    let argv: Vec<&str> = request.argv().iter().map(|word| short(word)).collect();
+
+    let argv: Vec<&str> = request
+        .argv()
+        .iter()
+        .map(|word| elide_script(word))
+        .collect();
     if !argv.is_empty() {
         write!(line, " {argv:?}").unwrap();
     }
     line
 }
 
-fn short(word: &str) -> &str {
+fn elide_script(word: &str) -> &str {
     if word.len() > 40 || word.contains('\n') {
         "…"
     } else {

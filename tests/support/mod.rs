@@ -1,7 +1,7 @@
 //! A fake API server: real HTTP and websockets on the loopback interface, answers made by the test.
 
 pub mod bucket;
-pub mod cuts;
+pub mod interruptions;
 pub mod log;
 pub mod permission;
 pub mod program;
@@ -12,5 +12,5 @@ pub mod terminal;
 pub mod tls;
 pub mod world;
 
-pub use server::{Answer, Request, Server};
-pub use streams::{Exec, Protocol};
+pub use server::{FakeApiServer, FakeResponse, Request};
+pub use streams::{ExecProtocol, FakeExec};

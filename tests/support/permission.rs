@@ -5,17 +5,18 @@ use super::Request;
 /// A verb on a resource, in a namespace or in the whole API server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Permission {
-    /// `""`: the core group.
+    /// The API group; `""` is the core group.
     pub group: String,
-    /// With the sub-resource: `pods/exec`.
+    /// The resource with its subresource, such as `pods/exec`.
     pub resource: String,
     pub verb: &'static str,
-    pub namespaced: bool,
+    pub is_namespaced: bool,
 }
 
 impl Permission {
-    /// `None`: discovery and the like, which every user may read.
-    pub fn of(request: &Request) -> Option<Self> {
+    /// The permission that `request` requires, or `None` for discovery and other requests that
+    /// every user may make.
+    pub fn required_for(request: &Request) -> Option<Self> {
         let parts: Vec<&str> = request
             .path
             .split('/')
@@ -26,38 +27,40 @@ impl Permission {
             ["apis", group, _, rest @ ..] if !rest.is_empty() => (*group, rest),
             _ => return None,
         };
-        let (namespaced, parts) = match parts {
+        let (is_namespaced, parts) = match parts {
             ["namespaces", _, rest @ ..] if !rest.is_empty() => (true, rest),
             rest => (false, rest),
         };
-        let (resource, named) = match parts {
+        let (resource, is_named) = match parts {
             [resource] => ((*resource).to_owned(), false),
             [resource, _] => ((*resource).to_owned(), true),
             [resource, _, part] => (format!("{resource}/{part}"), true),
             _ => return None,
         };
-        let watches = request
-            .query("watch")
+
+        let is_watch = request
+            .query_param("watch")
             .is_some_and(|value| value != "false" && value != "0");
         let verb = match request.method.as_str() {
             "POST" => "create",
             "PUT" => "update",
             "PATCH" => "patch",
-            "DELETE" if named => "delete",
+            "DELETE" if is_named => "delete",
             "DELETE" => "deletecollection",
-            _ if watches => "watch",
-            _ if named => "get",
+            _ if is_watch => "watch",
+            _ if is_named => "get",
             _ => "list",
         };
+
         Some(Self {
             group: group.to_owned(),
             resource,
             verb,
-            namespaced,
+            is_namespaced,
         })
     }
 
-    /// As the API server and this program name it: `list statefulsets.apps`.
+    /// The permission as the API server and the plugin name it: `list statefulsets.apps`.
     pub fn name(&self) -> String {
         let Self {
             verb,

@@ -6,54 +6,57 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kubectl_mariadb::cli::manual;
+use kubectl_mariadb::internal::cli::{COMMON_EXITS, MANUAL_PAGES, command_with_manual};
 use kubectl_mariadb::process::{Captured, Clock, Pace, Process, Terminal};
 
-use super::server::Server;
+use super::server::FakeApiServer;
 
-/// What one run of the program left.
-pub struct Run {
-    pub exit: u8,
+/// The exit code and output of one run of the program.
+pub struct RunOutput {
+    pub exit_code: u8,
     pub stdout: String,
     pub stderr: String,
 }
 
-impl Run {
-    /// Every run checks that `docs/commands.md` has its exit code.
-    fn new(args: &[String], exit: u8, output: &Captured) -> Self {
+impl RunOutput {
+    /// Collects the output of a run, and asserts that `docs/commands.md` lists its exit code.
+    fn new(args: &[String], exit_code: u8, output: &Captured) -> Self {
         let run = Self {
-            exit,
+            exit_code,
             stdout: output.stdout(),
             stderr: output.stderr(),
         };
-        let typed = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
-        let Ok(matches) = manual::command(80).try_get_matches_from(typed) else {
+
+        let argv = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
+        let Ok(matches) = command_with_manual(80).try_get_matches_from(argv) else {
             return run;
         };
         let verbs =
             std::iter::successors(matches.subcommand(), |(_, matches)| matches.subcommand());
         let command = verbs.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
-        let page = manual::PAGES
+
+        let page = MANUAL_PAGES
             .iter()
             .find(|page| page.command == command)
             .unwrap_or_else(|| panic!("{command} has no page"));
-        let is_told = manual::ALWAYS
+        let is_documented = COMMON_EXITS
             .iter()
-            .chain(page.exits)
-            .any(|known| known.code() == exit);
+            .chain(page.exit_codes)
+            .any(|known| known.code() == exit_code);
         assert!(
-            is_told,
-            "{command} ended with {exit}, which is not on its page\n{}{}",
+            is_documented,
+            "{command} ended with {exit_code}, which is not on its page\n{}{}",
             run.stdout, run.stderr
         );
         run
     }
 
-    /// For snapshots. The port of the fake API server is another one each time.
-    pub fn text(&self, server: &Server) -> String {
+    /// Renders the run for a snapshot, with placeholders for the server's URL and kubeconfig, which
+    /// change each time.
+    pub fn snapshot_text(&self, server: &FakeApiServer) -> String {
         let text = format!(
             "exit {}\n--- stdout\n{}--- stderr\n{}",
-            self.exit, self.stdout, self.stderr
+            self.exit_code, self.stdout, self.stderr
         );
         let text = text
             .replace(&server.url(), "https://api.example")
@@ -65,19 +68,19 @@ impl Run {
     }
 }
 
-/// A program that runs until it is told to end.
-pub struct Running {
+/// A program that runs in the background while the test interacts with it.
+pub struct RunningProgram {
     args: Vec<String>,
-    exit: tokio::sync::oneshot::Receiver<u8>,
+    exit_receiver: tokio::sync::oneshot::Receiver<u8>,
     output: Captured,
     keys: mpsc::Sender<u8>,
-    closed: Arc<AtomicBool>,
+    is_stdout_closed: Arc<AtomicBool>,
 }
 
-/// The key that is pressed next; the end of the input when the sender is gone.
-struct Keyboard(mpsc::Receiver<u8>);
+/// A stdin that yields the keys that the test presses, and ends when the sender is dropped.
+struct KeyboardInput(mpsc::Receiver<u8>);
 
-impl Read for Keyboard {
+impl Read for KeyboardInput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Ok(key) = self.0.recv() else { return Ok(0) };
         buffer[0] = key;
@@ -85,10 +88,10 @@ impl Read for Keyboard {
     }
 }
 
-/// A stream whose reader may go away.
-struct Pipe(Box<dyn Write + Send>, Arc<AtomicBool>);
+/// A stdout that fails with a broken pipe once the test has closed it.
+struct ClosablePipe(Box<dyn Write + Send>, Arc<AtomicBool>);
 
-impl Write for Pipe {
+impl Write for ClosablePipe {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.1.load(Ordering::SeqCst) {
             Err(io::ErrorKind::BrokenPipe.into())
@@ -102,81 +105,84 @@ impl Write for Pipe {
     }
 }
 
-fn owned(args: &[&str]) -> Vec<String> {
+fn to_owned_args(args: &[&str]) -> Vec<String> {
     args.iter().map(|arg| (*arg).to_owned()).collect()
 }
 
-/// `kubectl mariadb ARGS` with a clock that runs; `terminal`: of 80 columns and 40 lines, with a keyboard.
-pub fn start(server: &Server, args: &[&str], terminal: bool) -> Running {
+/// Starts `kubectl mariadb ARGS` in the background with a running clock. With `is_terminal`, it has
+/// a keyboard and a terminal of 80 columns and 40 lines.
+pub fn start_plugin(server: &FakeApiServer, args: &[&str], is_terminal: bool) -> RunningProgram {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, output) = Process::captured(args.iter().copied(), now);
     process.env.insert(
         "KUBECONFIG".into(),
         server.kubeconfig().display().to_string(),
     );
-    // What is offered is the question here, not how fast.
+    // Tests check which completions are offered, not how fast.
     process
         .env
         .insert("KUBECTL_MARIADB_COMPLETION_TIMEOUT".into(), "1m".into());
     process.clock = Clock::Running {
         start: now,
-        began: std::time::Instant::now(),
+        started_at: std::time::Instant::now(),
     };
     process.terminal = Terminal {
         width: Some(80),
         height: Some(40),
-        stdin_is: terminal,
-        stdout_is: terminal,
+        stdin_is: is_terminal,
+        stdout_is: is_terminal,
         ..Terminal::default()
     };
+
     let (keys, pressed) = mpsc::channel();
-    process.stdin = Box::new(Keyboard(pressed));
-    let closed = Arc::new(AtomicBool::new(false));
+    process.stdin = Box::new(KeyboardInput(pressed));
+    let is_stdout_closed = Arc::new(AtomicBool::new(false));
     let stdout = std::mem::replace(&mut process.stdout, Box::new(io::sink()));
-    process.stdout = Box::new(Pipe(stdout, Arc::clone(&closed)));
-    let (ended, exit) = tokio::sync::oneshot::channel();
+    process.stdout = Box::new(ClosablePipe(stdout, Arc::clone(&is_stdout_closed)));
+
+    let (exit_sender, exit_receiver) = tokio::sync::oneshot::channel();
     // A detached thread: a failed test does not wait for it.
-    std::thread::spawn(move || ended.send(kubectl_mariadb::run(process).code()));
-    Running {
-        args: owned(args),
-        exit,
+    std::thread::spawn(move || exit_sender.send(kubectl_mariadb::run(process).code()));
+    RunningProgram {
+        args: to_owned_args(args),
+        exit_receiver,
         output,
         keys,
-        closed,
+        is_stdout_closed,
     }
 }
 
-impl Running {
-    pub fn press(&self, key: u8) {
+impl RunningProgram {
+    pub fn press_key(&self, key: u8) {
         self.keys.send(key).unwrap();
     }
 
     /// Closes the reader of stdout: the next write ends the program.
     pub fn close_stdout(&self) {
-        self.closed.store(true, Ordering::SeqCst);
+        self.is_stdout_closed.store(true, Ordering::SeqCst);
     }
 
     pub fn stdout(&self) -> String {
         self.output.stdout()
     }
 
-    /// Waits until stdout or stderr has these words.
-    pub async fn says(&self, words: &str) {
+    /// Waits until stdout or stderr contains `text`.
+    pub async fn wait_for_output(&self, text: &str) {
         for _ in 0..500 {
-            if (self.output.stdout() + &self.output.stderr()).contains(words) {
+            if (self.output.stdout() + &self.output.stderr()).contains(text) {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         panic!(
-            "the output lacks {words:?}:\n{}\n{}",
+            "the output lacks {text:?}:\n{}\n{}",
             self.output.stdout(),
             self.output.stderr()
         );
     }
 
-    pub async fn end(self) -> Run {
-        let exit = tokio::time::timeout(Duration::from_secs(60), self.exit).await;
+    pub async fn wait_for_exit(self) -> RunOutput {
+        let exit = tokio::time::timeout(Duration::from_secs(60), self.exit_receiver).await;
         let exit = exit
             .unwrap_or_else(|_| {
                 panic!(
@@ -186,17 +192,18 @@ impl Running {
                 )
             })
             .unwrap();
-        Run::new(&self.args, exit, &self.output)
+        RunOutput::new(&self.args, exit, &self.output)
     }
 }
 
-/// `kubectl mariadb ARGS` at a terminal of 80 columns, at noon of the world's day.
-pub async fn run(server: &Server, args: &[&str]) -> Run {
-    run_with(server, args, "").await
+/// Runs `kubectl mariadb ARGS` with a width of 80 columns, at the model world's fixed time (04:00
+/// UTC).
+pub async fn run_plugin(server: &FakeApiServer, args: &[&str]) -> RunOutput {
+    run_with_stdin(server, args, "").await
 }
 
-/// The same with something on stdin.
-pub async fn run_with(server: &Server, args: &[&str], stdin: &str) -> Run {
+/// Runs `kubectl mariadb ARGS` with this text on stdin.
+pub async fn run_with_stdin(server: &FakeApiServer, args: &[&str], stdin: &str) -> RunOutput {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
     process.env.insert(
@@ -205,15 +212,20 @@ pub async fn run_with(server: &Server, args: &[&str], stdin: &str) -> Run {
     );
     process.terminal.width = Some(80);
     process.stdin = Box::new(std::io::Cursor::new(stdin.as_bytes().to_vec()));
+
     // The program has an event loop of its own.
     let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
         .await
         .unwrap();
-    Run::new(&owned(args), exit, &captured)
+    RunOutput::new(&to_owned_args(args), exit, &captured)
 }
 
-/// The same at a terminal, where a user types this.
-pub async fn run_at_terminal(server: &Server, args: &[&str], typed: &'static str) -> Run {
+/// Runs `kubectl mariadb ARGS` at a terminal, where the user types `typed`.
+pub async fn run_at_terminal(
+    server: &FakeApiServer,
+    args: &[&str],
+    typed: &'static str,
+) -> RunOutput {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
     process.env.insert(
@@ -229,14 +241,15 @@ pub async fn run_at_terminal(server: &Server, args: &[&str], typed: &'static str
         ..Terminal::default()
     };
     process.stdin = Box::new(typed.as_bytes());
+
     let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
         .await
         .unwrap();
-    Run::new(&owned(args), exit, &captured)
+    RunOutput::new(&to_owned_args(args), exit, &captured)
 }
 
 /// The shortest possible waits. No heartbeat by timer, so that the requests have a fixed order.
-pub const QUICK: Pace = Pace {
+pub const QUICK_PACE: Pace = Pace {
     check: Duration::from_millis(1),
     settle: Duration::from_millis(1),
     beat: Duration::from_secs(20),
@@ -245,18 +258,23 @@ pub const QUICK: Pace = Pace {
     reform: Duration::from_millis(300),
 };
 
-/// The same, with the shortest possible waits in operations.
-pub async fn run_quickly(server: &Server, args: &[&str]) -> Run {
-    run_at(server, args, QUICK).await
+/// Runs `kubectl mariadb ARGS` with the shortest possible waits in operations.
+pub async fn run_quickly(server: &FakeApiServer, args: &[&str]) -> RunOutput {
+    run_at_pace(server, args, QUICK_PACE).await
 }
 
-/// The same at this pace.
-pub async fn run_at(server: &Server, args: &[&str], pace: Pace) -> Run {
-    run_in(server, args, pace, &[]).await
+/// Runs `kubectl mariadb ARGS` with the waits of `pace`.
+pub async fn run_at_pace(server: &FakeApiServer, args: &[&str], pace: Pace) -> RunOutput {
+    run_with_env(server, args, pace, &[]).await
 }
 
-/// The same with more variables in the environment.
-pub async fn run_in(server: &Server, args: &[&str], pace: Pace, env: &[(&str, &str)]) -> Run {
+/// Runs `kubectl mariadb ARGS` with the waits of `pace` and additional environment variables.
+pub async fn run_with_env(
+    server: &FakeApiServer,
+    args: &[&str],
+    pace: Pace,
+    env: &[(&str, &str)],
+) -> RunOutput {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
     process.env.insert(
@@ -269,8 +287,9 @@ pub async fn run_in(server: &Server, args: &[&str], pace: Pace, env: &[(&str, &s
     );
     process.terminal.width = Some(80);
     process.pace = pace;
+
     let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
         .await
         .unwrap();
-    Run::new(&owned(args), exit, &captured)
+    RunOutput::new(&to_owned_args(args), exit, &captured)
 }

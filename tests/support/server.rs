@@ -1,4 +1,4 @@
-//! The server: one function of the test answers every request.
+//! The fake API server, in which one function of the test answers every request.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -8,9 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kubectl_mariadb::api::Api;
-use kubectl_mariadb::api::connect::connect;
-use kubectl_mariadb::api::flags::ConnectionFlags;
+use kubectl_mariadb::internal::api::{Api, ConnectionFlags, connect};
 
 use futures::stream;
 use http_body_util::combinators::BoxBody;
@@ -24,11 +22,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::log::Log;
-use super::streams::{ExecHandler, Protocol, upgrade};
-use super::tls::Certificates;
+use super::log::ReceivedRequests;
+use super::streams::{ExecHandler, ExecProtocol, upgrade_to_exec};
+use super::tls::TestCertificates;
 
-pub const TOKEN: &str = "the-token-of-the-test";
+pub const BEARER_TOKEN: &str = "the-token-of-the-test";
 
 /// A request as the test sees it.
 pub struct Request {
@@ -36,19 +34,19 @@ pub struct Request {
     pub path: String,
     pub query: Vec<(String, String)>,
     pub headers: http::HeaderMap,
-    /// Of a change.
+    /// The request body; empty for reads.
     pub body: Vec<u8>,
 }
 
 impl Request {
-    pub fn query(&self, name: &str) -> Option<&str> {
+    pub fn query_param(&self, name: &str) -> Option<&str> {
         self.query
             .iter()
             .find(|(key, _)| key == name)
             .map(|(_, value)| value.as_str())
     }
 
-    pub fn header(&self, name: &str) -> Vec<&str> {
+    pub fn header_values(&self, name: &str) -> Vec<&str> {
         self.headers
             .get_all(name)
             .iter()
@@ -56,7 +54,7 @@ impl Request {
             .collect()
     }
 
-    /// What an exec is to run.
+    /// The command line of an exec request.
     pub fn argv(&self) -> Vec<&str> {
         self.query
             .iter()
@@ -65,125 +63,127 @@ impl Request {
             .collect()
     }
 
-    /// The pod an exec is for.
+    /// The name of the pod that an exec request targets.
     pub fn exec_pod(&self) -> Option<&str> {
         self.path.strip_suffix("/exec")?.rsplit('/').next()
     }
 }
 
-/// What to do with a request.
-pub enum Answer {
+/// How the fake API server responds to a request.
+pub enum FakeResponse {
     Json(Value),
     /// An error with a `Status` body.
     Error(u16, String),
-    /// An error that asks for the same request again after so many seconds.
-    Later(u16, u64),
-    /// An error of something in between that is no API server.
-    Page(u16, &'static str),
+    /// An error status with a `Retry-After` of this many seconds.
+    RetryAfter(u16, u64),
+    /// A status with a body that is not JSON, such as a pod's log or a proxy's error page.
+    Text(u16, &'static str),
     /// No response.
     Hang,
     /// The start of a response, then the connection ends.
-    Cut(&'static str),
-    /// A websocket, and what is behind it.
+    Truncated(&'static str),
+    /// Upgrades to a websocket and passes it to the handler.
     Exec(ExecHandler),
-    /// An answer without an end of its own; an error cuts it.
+    /// A streamed response that lasts as long as its channel; an error breaks the connection.
     Stream(tokio::sync::mpsc::Receiver<std::io::Result<Bytes>>),
 }
 
-impl Answer {
+impl FakeResponse {
     pub fn error(code: u16, message: impl Into<String>) -> Self {
         Self::Error(code, message.into())
     }
 }
 
-pub type Handler = dyn Fn(&Request) -> Answer + Send + Sync;
+pub type RequestHandler = dyn Fn(&Request) -> FakeResponse + Send + Sync;
 
 /// Settings of a server; `start` runs it.
-pub struct Builder {
+pub struct FakeServerBuilder {
     delay: Duration,
-    protocol: Protocol,
-    certificates: Option<Certificates>,
+    protocol: ExecProtocol,
+    certificates: Option<TestCertificates>,
 }
 
-impl Builder {
-    /// Before every answer, upgrades included.
+impl FakeServerBuilder {
+    /// Sets a delay before every response, including upgrades.
     pub fn delay(mut self, delay: Duration) -> Self {
         self.delay = delay;
         self
     }
 
     /// The newest exec protocol the server speaks.
-    pub fn protocol(mut self, protocol: Protocol) -> Self {
+    pub fn protocol(mut self, protocol: ExecProtocol) -> Self {
         self.protocol = protocol;
         self
     }
 
-    pub fn tls(mut self, certificates: Certificates) -> Self {
+    pub fn tls(mut self, certificates: TestCertificates) -> Self {
         self.certificates = Some(certificates);
         self
     }
 
     pub async fn start(
         self,
-        answer: impl Fn(&Request) -> Answer + Send + Sync + 'static,
-    ) -> Server {
+        handler: impl Fn(&Request) -> FakeResponse + Send + Sync + 'static,
+    ) -> FakeApiServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let inner = Arc::new(Inner {
-            answer: Box::new(answer),
+        let state = Arc::new(ServerState {
+            handler: Box::new(handler),
             delay: self.delay,
             protocol: self.protocol,
-            log: Log::default(),
-            connections: AtomicUsize::new(0),
+            log: ReceivedRequests::default(),
+            connection_count: AtomicUsize::new(0),
         });
-        let acceptor = self.certificates.as_ref().map(Certificates::acceptor);
-        let accepting = tokio::spawn(accept(listener, acceptor, Arc::clone(&inner)));
+
+        let acceptor = self.certificates.as_ref().map(TestCertificates::acceptor);
+        let accept_task = tokio::spawn(accept_connections(listener, acceptor, Arc::clone(&state)));
         let certificate_authority = self
             .certificates
             .map(|certificates| certificates.authority_pem);
-        Server {
+        FakeApiServer {
             address,
-            inner,
+            state,
             certificate_authority,
             dir: tempfile::tempdir().unwrap(),
-            accepting,
+            accept_task,
         }
     }
 }
 
-pub struct Server {
+/// A fake Kubernetes API server on the loopback interface. It stops when dropped.
+pub struct FakeApiServer {
     pub address: SocketAddr,
     pub certificate_authority: Option<String>,
-    inner: Arc<Inner>,
+    state: Arc<ServerState>,
     dir: TempDir,
-    accepting: tokio::task::JoinHandle<()>,
+    accept_task: tokio::task::JoinHandle<()>,
 }
 
-impl Drop for Server {
+impl Drop for FakeApiServer {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
     }
 }
 
-struct Inner {
-    answer: Box<Handler>,
+struct ServerState {
+    handler: Box<RequestHandler>,
     delay: Duration,
-    protocol: Protocol,
-    log: Log,
-    connections: AtomicUsize,
+    protocol: ExecProtocol,
+    log: ReceivedRequests,
+    connection_count: AtomicUsize,
 }
 
-impl Server {
-    pub const fn builder() -> Builder {
-        Builder {
+impl FakeApiServer {
+    pub const fn builder() -> FakeServerBuilder {
+        FakeServerBuilder {
             delay: Duration::ZERO,
-            protocol: Protocol::V5,
+            protocol: ExecProtocol::V5,
             certificates: None,
         }
     }
 
-    pub async fn start(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
-        Self::builder().start(answer).await
+    pub async fn start(handler: impl Fn(&Request) -> FakeResponse + Send + Sync + 'static) -> Self {
+        Self::builder().start(handler).await
     }
 
     pub fn url(&self) -> String {
@@ -195,44 +195,46 @@ impl Server {
         format!("{scheme}://{}", self.address)
     }
 
-    pub fn log(&self) -> &Log {
-        &self.inner.log
+    pub fn log(&self) -> &ReceivedRequests {
+        &self.state.log
     }
 
-    /// A connection to it, as the kubeconfig and these settings say.
-    pub async fn api_with(&self, flags: impl FnOnce(&mut ConnectionFlags)) -> Api {
+    /// Connects to this server with its kubeconfig, after `configure` has adjusted the connection
+    /// flags.
+    pub async fn connect_with(&self, configure: impl FnOnce(&mut ConnectionFlags)) -> Api {
         let mut settings = ConnectionFlags {
             kubeconfig: Some(self.kubeconfig()),
             ..ConnectionFlags::default()
         };
-        flags(&mut settings);
+        configure(&mut settings);
         connect(&settings, &BTreeMap::new(), None).await.unwrap()
     }
 
-    pub async fn api(&self) -> Api {
-        self.api_with(|_| {}).await
+    pub async fn connect(&self) -> Api {
+        self.connect_with(|_| {}).await
     }
 
-    /// TCP connections so far.
-    pub fn connections(&self) -> usize {
-        self.inner.connections.load(Ordering::SeqCst)
+    /// The number of TCP connections accepted so far.
+    pub fn connection_count(&self) -> usize {
+        self.state.connection_count.load(Ordering::SeqCst)
     }
 
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
 
-    /// The path of a kubeconfig for this server, with a token; written new at each call.
+    /// Writes a kubeconfig with a token for this server, and returns its path.
     pub fn kubeconfig(&self) -> PathBuf {
-        self.kubeconfig_with(json!({ "token": TOKEN }))
+        self.kubeconfig_with(json!({ "token": BEARER_TOKEN }))
     }
 
-    /// The same with these credentials.
+    /// Writes a kubeconfig with the credentials `user` for this server, and returns its path.
     pub fn kubeconfig_with(&self, user: Value) -> PathBuf {
         let mut cluster = json!({ "server": self.url() });
         if let Some(pem) = &self.certificate_authority {
-            cluster["certificate-authority-data"] = base64_of(pem).into();
+            cluster["certificate-authority-data"] = encode_base64(pem).into();
         }
+
         let value = json!({
             "apiVersion": "v1",
             "kind": "Config",
@@ -241,43 +243,53 @@ impl Server {
             "users": [{ "name": "someone", "user": user }],
             "contexts": [{ "name": "test", "context": { "cluster": "fake", "user": "someone", "namespace": "shop" } }],
         });
+
         let path = self.dir.path().join("kubeconfig");
         std::fs::write(&path, value.to_string()).unwrap();
         path
     }
 }
 
-pub fn base64_of(text: &str) -> String {
+pub fn encode_base64(text: &str) -> String {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD.encode(text)
 }
 
-async fn accept(listener: TcpListener, acceptor: Option<TlsAcceptor>, inner: Arc<Inner>) {
+async fn accept_connections(
+    listener: TcpListener,
+    acceptor: Option<TlsAcceptor>,
+    state: Arc<ServerState>,
+) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             return;
         };
         stream.set_nodelay(true).unwrap();
-        inner.connections.fetch_add(1, Ordering::SeqCst);
-        let (inner, acceptor) = (Arc::clone(&inner), acceptor.clone());
+        state.connection_count.fetch_add(1, Ordering::SeqCst);
+        let state = Arc::clone(&state);
+        let acceptor = acceptor.clone();
         tokio::spawn(async move {
             match acceptor {
-                // A client that does not trust the certificate closes the connection; that is its test.
+                // A client that does not trust the certificate closes the connection, which some
+                // tests expect.
                 Some(acceptor) => {
                     if let Ok(stream) = acceptor.accept(stream).await {
-                        serve(stream, inner).await;
+                        serve_http(stream, state).await;
                     }
                 }
-                None => serve(stream, inner).await,
+                None => serve_http(stream, state).await,
             }
         });
     }
 }
 
-async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, inner: Arc<Inner>) {
+async fn serve_http(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    state: Arc<ServerState>,
+) {
     let service = service_fn(move |request| {
-        let inner = Arc::clone(&inner);
-        async move { Ok::<_, Infallible>(inner.respond(request).await) }
+        let state = Arc::clone(&state);
+        async move { Ok::<_, Infallible>(state.respond(request).await) }
     });
     // Ends with an error when the test cuts a response short.
     let _ = hyper::server::conn::http1::Builder::new()
@@ -286,18 +298,21 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, inn
         .await;
 }
 
-type Body = BoxBody<Bytes, std::io::Error>;
+type ResponseBody = BoxBody<Bytes, std::io::Error>;
 
-impl Inner {
-    async fn respond(&self, mut request: hyper::Request<Incoming>) -> hyper::Response<Body> {
-        // The request itself is kept whole: an exec upgrades it.
+impl ServerState {
+    async fn respond(
+        &self,
+        mut request: hyper::Request<Incoming>,
+    ) -> hyper::Response<ResponseBody> {
+        // Keep the request itself intact, because an exec upgrades it.
         let body = request
             .body_mut()
             .collect()
             .await
             .map(|body| body.to_bytes().to_vec())
             .unwrap_or_default();
-        let seen = Request {
+        let parsed = Request {
             method: request.method().to_string(),
             path: request.uri().path().to_owned(),
             query: form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes())
@@ -306,48 +321,62 @@ impl Inner {
             headers: request.headers().clone(),
             body,
         };
-        let place = self.log.asked(&seen);
+
+        let log_index = self.log.record_request(&parsed);
         tokio::time::sleep(self.delay).await;
-        let answer = (self.answer)(&seen);
-        if matches!(answer, Answer::Hang) {
+        let reply = (self.handler)(&parsed);
+        if matches!(reply, FakeResponse::Hang) {
             std::future::pending::<()>().await;
         }
-        self.log.answered(place);
-        match answer {
-            Answer::Json(value) => response(200, "application/json", value.to_string()),
-            Answer::Error(code, message) => {
-                response(code, "application/json", status(code, &message).to_string())
-            }
-            Answer::Later(code, seconds) => {
-                let mut answer = response(
+        self.log.record_response(log_index);
+
+        match reply {
+            FakeResponse::Json(value) => build_response(200, "application/json", value.to_string()),
+            FakeResponse::Error(code, message) => build_response(
+                code,
+                "application/json",
+                status_object(code, &message).to_string(),
+            ),
+            FakeResponse::RetryAfter(code, seconds) => {
+                let mut retry_response = build_response(
                     code,
                     "text/plain",
                     "Too many requests, please try again later.".to_owned(),
                 );
-                answer.headers_mut().insert("retry-after", seconds.into());
-                answer
+                retry_response
+                    .headers_mut()
+                    .insert("retry-after", seconds.into());
+                retry_response
             }
-            Answer::Page(code, text) => response(code, "text/html", text.to_owned()),
-            Answer::Cut(start) => cut(start),
-            Answer::Stream(pieces) => streamed(pieces),
-            Answer::Exec(handler) => upgrade(request, &seen, self.protocol, handler),
-            Answer::Hang => unreachable!("it hangs above"),
+            FakeResponse::Text(code, text) => build_response(code, "text/html", text.to_owned()),
+            FakeResponse::Truncated(start) => truncated_response(start),
+            FakeResponse::Stream(pieces) => streaming_response(pieces),
+            FakeResponse::Exec(handler) => {
+                upgrade_to_exec(request, &parsed, self.protocol, handler)
+            }
+            FakeResponse::Hang => unreachable!("it hangs above"),
         }
     }
 }
 
-pub fn response(code: u16, kind: &str, text: String) -> hyper::Response<Body> {
+pub fn build_response(
+    code: u16,
+    content_type: &str,
+    text: String,
+) -> hyper::Response<ResponseBody> {
     let body = Full::new(Bytes::from(text))
         .map_err(|never| match never {})
         .boxed();
     hyper::Response::builder()
         .status(code)
-        .header("content-type", kind)
+        .header("content-type", content_type)
         .body(body)
         .unwrap()
 }
 
-fn streamed(pieces: tokio::sync::mpsc::Receiver<std::io::Result<Bytes>>) -> hyper::Response<Body> {
+fn streaming_response(
+    pieces: tokio::sync::mpsc::Receiver<std::io::Result<Bytes>>,
+) -> hyper::Response<ResponseBody> {
     let pieces = stream::unfold(pieces, |mut pieces| async {
         Some((pieces.recv().await?, pieces))
     });
@@ -358,7 +387,7 @@ fn streamed(pieces: tokio::sync::mpsc::Receiver<std::io::Result<Bytes>>) -> hype
         .unwrap()
 }
 
-fn cut(start: &'static str) -> hyper::Response<Body> {
+fn truncated_response(start: &'static str) -> hyper::Response<ResponseBody> {
     let frames = [
         Ok(Frame::data(Bytes::from_static(start.as_bytes()))),
         Err(std::io::Error::other("cut")),
@@ -370,7 +399,7 @@ fn cut(start: &'static str) -> hyper::Response<Body> {
         .unwrap()
 }
 
-fn status(code: u16, message: &str) -> Value {
+fn status_object(code: u16, message: &str) -> Value {
     let reason = match code {
         401 => "Unauthorized",
         403 => "Forbidden",

@@ -17,15 +17,15 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use super::server::{Answer, Request, response};
+use super::server::{FakeResponse, Request, build_response};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub enum ExecProtocol {
     V4,
     V5,
 }
 
-impl Protocol {
+impl ExecProtocol {
     const fn name(self) -> &'static str {
         match self {
             Self::V4 => "v4.channel.k8s.io",
@@ -34,34 +34,35 @@ impl Protocol {
     }
 }
 
-pub type ExecHandler = Box<dyn FnOnce(Exec) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
+pub type ExecHandler = Box<dyn FnOnce(FakeExec) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
 
-impl Answer {
+impl FakeResponse {
     pub fn exec<F: Future<Output = ()> + Send + 'static>(
-        handler: impl FnOnce(Exec) -> F + Send + 'static,
+        handler: impl FnOnce(FakeExec) -> F + Send + 'static,
     ) -> Self {
         Self::Exec(Box::new(move |exec| Box::pin(handler(exec))))
     }
 }
 
-/// A command that "runs" in a "container".
-pub struct Exec {
+/// The server's side of one exec, through which a test plays the command in the container.
+pub struct FakeExec {
     pub argv: Vec<String>,
-    pub protocol: Protocol,
+    pub protocol: ExecProtocol,
     socket: WebSocketStream<TokioIo<Upgraded>>,
-    stdin: VecDeque<u8>,
+    stdin_buffer: VecDeque<u8>,
 }
 
-impl Exec {
-    /// The next bytes of stdin; `None`: its end (v5), or the client is gone.
-    pub async fn stdin(&mut self) -> Option<Vec<u8>> {
+impl FakeExec {
+    /// Reads the next stdin frame. Returns `None` at the end of stdin (v5), or when the client is
+    /// gone.
+    pub async fn read_stdin_frame(&mut self) -> Option<Vec<u8>> {
         loop {
             match self.socket.next().await? {
                 Ok(Message::Binary(frame)) if frame.first() == Some(&0) => {
                     return Some(frame[1..].to_vec());
                 }
                 Ok(Message::Binary(frame)) if frame[..] == [255, 0] => {
-                    assert_eq!(self.protocol, Protocol::V5, "v4 cannot end stdin");
+                    assert_eq!(self.protocol, ExecProtocol::V5, "v4 cannot end stdin");
                     return None;
                 }
                 Ok(Message::Close(_)) | Err(_) => return None,
@@ -70,68 +71,68 @@ impl Exec {
         }
     }
 
-    /// All of stdin (v5 only).
-    pub async fn whole_stdin(&mut self) -> Vec<u8> {
+    /// Reads stdin to its end (v5 only).
+    pub async fn read_stdin_to_end(&mut self) -> Vec<u8> {
         let mut all = Vec::new();
-        while let Some(bytes) = self.stdin().await {
+        while let Some(bytes) = self.read_stdin_frame().await {
             all.extend(bytes);
         }
         all
     }
 
-    /// What has arrived of stdin, or arrives next; `None`: its end.
-    pub async fn rest(&mut self) -> Option<Vec<u8>> {
-        if self.stdin.is_empty() {
-            self.stdin().await
+    /// Returns the buffered stdin, or else the next frame; `None` at the end of stdin.
+    pub async fn read_available(&mut self) -> Option<Vec<u8>> {
+        if self.stdin_buffer.is_empty() {
+            self.read_stdin_frame().await
         } else {
-            Some(std::mem::take(&mut self.stdin).into())
+            Some(std::mem::take(&mut self.stdin_buffer).into())
         }
     }
 
-    /// One line of stdin without its end; `None`: stdin ended before.
-    pub async fn line(&mut self) -> Option<String> {
+    /// Reads one line of stdin without its newline; `None` if stdin ends first.
+    pub async fn read_line(&mut self) -> Option<String> {
         loop {
             let mut line = Vec::new();
-            self.stdin.read_until(b'\n', &mut line).unwrap();
+            self.stdin_buffer.read_until(b'\n', &mut line).unwrap();
             if line.pop_if(|last| *last == b'\n').is_some() {
                 return Some(String::from_utf8(line).unwrap());
             }
-            // Put back: the caller may drop this future while it waits.
-            self.stdin = line.into();
-            let bytes = self.stdin().await?;
-            self.stdin.extend(&bytes);
+            // Put the partial line back, because the caller may drop this future while it waits.
+            self.stdin_buffer = line.into();
+            let bytes = self.read_stdin_frame().await?;
+            self.stdin_buffer.extend(&bytes);
         }
     }
 
-    pub async fn stdout(&mut self, bytes: impl AsRef<[u8]>) {
-        self.write(1, bytes.as_ref()).await;
+    pub async fn write_stdout(&mut self, bytes: impl AsRef<[u8]>) {
+        self.write_stream(1, bytes.as_ref()).await;
     }
 
-    pub async fn stderr(&mut self, bytes: impl AsRef<[u8]>) {
-        self.write(2, bytes.as_ref()).await;
+    pub async fn write_stderr(&mut self, bytes: impl AsRef<[u8]>) {
+        self.write_stream(2, bytes.as_ref()).await;
     }
 
-    async fn write(&mut self, stream: u8, bytes: &[u8]) {
+    async fn write_stream(&mut self, stream: u8, bytes: &[u8]) {
         for chunk in bytes.chunks(32 * 1024) {
-            self.frame(stream, chunk).await;
+            self.send_frame(stream, chunk).await;
         }
     }
 
-    async fn frame(&mut self, stream: u8, bytes: &[u8]) {
+    async fn send_frame(&mut self, stream: u8, bytes: &[u8]) {
         let mut frame = vec![stream];
         frame.extend_from_slice(bytes);
         // The client may have closed the connection.
         let _ = self.socket.send(Message::binary(frame)).await;
     }
 
-    /// The status frame and the close of a command that ended.
+    /// Ends the command with this exit code: sends the status frame and closes the socket.
     pub async fn exit(mut self, code: i32) {
-        self.status(code).await;
+        self.send_exit_status(code).await;
         self.close().await;
     }
 
-    /// Only the status frame.
-    pub async fn status(&mut self, code: i32) {
+    /// Sends the status frame for this exit code without closing the socket.
+    pub async fn send_exit_status(&mut self, code: i32) {
         let status = if code == 0 {
             json!({ "metadata": {}, "status": "Success" })
         } else {
@@ -144,23 +145,23 @@ impl Exec {
         self.send_status(&status).await;
     }
 
-    /// How the API server reports after the upgrade that the command could not be run.
+    /// Reports that the command could not be run, as the API server does after the upgrade.
     pub async fn fail(mut self, message: &str) {
         self.send_status(&json!({ "status": "Failure", "reason": "InternalError", "message": message, "code": 500 })).await;
         self.close().await;
     }
 
     async fn send_status(&mut self, status: &Value) {
-        self.frame(3, status.to_string().as_bytes()).await;
+        self.send_frame(3, status.to_string().as_bytes()).await;
     }
 
-    /// A close frame, whatever was sent before.
+    /// Sends a close frame and waits until the client has closed, too.
     pub async fn close(mut self) {
         let _ = self.socket.close(None).await;
         while let Some(Ok(_)) = self.socket.next().await {}
     }
 
-    /// The connection is reset.
+    /// Resets the TCP connection.
     pub fn reset(self) {
         let upgraded = self.socket.into_inner().into_inner();
         let parts = upgraded
@@ -169,10 +170,10 @@ impl Exec {
         parts.io.into_inner().set_zero_linger().unwrap();
     }
 
-    /// A text frame, which no API server sends.
-    pub async fn text(&mut self, text: &str) {
+    /// Sends a text frame, which a real API server never does.
+    pub async fn send_text(&mut self, message: &str) {
         self.socket
-            .send(Message::text(text.to_owned()))
+            .send(Message::text(message.to_owned()))
             .await
             .unwrap();
     }
@@ -185,53 +186,55 @@ impl Exec {
     }
 
     /// Sends nothing until the client closes the connection.
-    pub async fn silence(mut self) {
+    pub async fn hang(mut self) {
         while let Some(Ok(_)) = self.socket.next().await {}
     }
 }
 
 /// Answers 101 and hands the socket to `handler`.
-pub fn upgrade(
+pub fn upgrade_to_exec(
     mut request: hyper::Request<Incoming>,
-    seen: &Request,
-    newest: Protocol,
+    parsed: &Request,
+    newest: ExecProtocol,
     handler: ExecHandler,
 ) -> hyper::Response<BoxBody<Bytes, std::io::Error>> {
-    let offered = seen.header("sec-websocket-protocol").join(",");
-    let offers = |protocol: Protocol| {
+    let offered = parsed.header_values("sec-websocket-protocol").join(",");
+    let offers = |protocol: ExecProtocol| {
         offered
             .split(',')
             .any(|name| name.trim() == protocol.name())
     };
-    let protocol = if newest == Protocol::V5 && offers(Protocol::V5) {
-        Protocol::V5
+    let protocol = if newest == ExecProtocol::V5 && offers(ExecProtocol::V5) {
+        ExecProtocol::V5
     } else {
-        Protocol::V4
+        ExecProtocol::V4
     };
     if !offers(protocol) {
-        return response(400, "text/plain", "no common protocol".to_owned());
+        return build_response(400, "text/plain", "no common protocol".to_owned());
     }
-    let argv = seen.argv().into_iter().map(str::to_owned).collect();
-    let key = seen.header("sec-websocket-key")[0].to_owned();
+
+    let argv = parsed.argv().into_iter().map(str::to_owned).collect();
+    let key = parsed.header_values("sec-websocket-key")[0].to_owned();
     tokio::spawn(async move {
         let Ok(upgraded) = hyper::upgrade::on(&mut request).await else {
             return;
         };
         let socket =
             WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
-        let mut exec = Exec {
+        let mut exec = FakeExec {
             argv,
             protocol,
             socket,
-            stdin: VecDeque::new(),
+            stdin_buffer: VecDeque::new(),
         };
         for stream in [0, 1, 2, 3] {
-            // As the API server does.
-            exec.frame(stream, b"").await;
+            // The API server opens each stream with an empty frame.
+            exec.send_frame(stream, b"").await;
         }
         handler(exec).await;
     });
-    let mut response = response(101, "text/plain", String::new());
+
+    let mut response = build_response(101, "text/plain", String::new());
     let headers = response.headers_mut();
     headers.remove("content-type");
     headers.insert("connection", "Upgrade".parse().unwrap());

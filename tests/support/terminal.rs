@@ -1,4 +1,5 @@
-//! The real program in a pseudo terminal, against the fake API server of this process, and what the terminal then shows.
+//! The real program in a pseudo terminal, against the fake API server of this process, and what the
+//! terminal then shows.
 
 use std::io::{Read, Write};
 use std::num::NonZero;
@@ -8,32 +9,32 @@ use std::time::{Duration, Instant};
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
 
-use super::server::Server;
+use super::server::FakeApiServer;
 
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_kubectl-mariadb");
+pub const PLUGIN_BINARY: &str = env!("CARGO_BIN_EXE_kubectl-mariadb");
 
-/// Longer than anything takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long to wait for output: longer than anything takes on a busy machine.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct Terminal {
+pub struct PseudoTerminal {
     child: Box<dyn Child + Send + Sync>,
-    keys: Box<dyn Write + Send>,
+    input: Box<dyn Write + Send>,
     master: Box<dyn MasterPty + Send>,
-    bytes: Receiver<Vec<u8>>,
+    output: Receiver<Vec<u8>>,
     emulator: vt100::Parser,
-    /// Output that came and was not yet waited for.
-    text: String,
+    /// Output that has arrived and has not been consumed by a wait yet.
+    pending_text: String,
 }
 
-impl Terminal {
-    /// `kubectl mariadb ARGS` in 24 lines of 80 columns.
-    pub fn open(server: &Server, args: &[&str]) -> Self {
-        Self::of(PROGRAM, args, &server.kubeconfig())
+impl PseudoTerminal {
+    /// Starts `kubectl mariadb ARGS` in a terminal of 24 lines and 80 columns.
+    pub fn open(server: &FakeApiServer, args: &[&str]) -> Self {
+        Self::with_program(PLUGIN_BINARY, args, &server.kubeconfig())
     }
 
-    /// Any other program there, with nothing of our own environment.
-    pub fn of(program: &str, args: &[&str], kubeconfig: &Path) -> Self {
-        let pair = native_pty_system().openpty(size(24, 80)).unwrap();
+    /// Starts any program in a terminal of 24 lines and 80 columns, with a clean environment.
+    pub fn with_program(program: &str, args: &[&str], kubeconfig: &Path) -> Self {
+        let pair = native_pty_system().openpty(pty_size(24, 80)).unwrap();
         let mut command = CommandBuilder::new(program);
         command.args(args);
         command.env_clear();
@@ -42,49 +43,60 @@ impl Terminal {
         command.env("TERM", "xterm");
         command.env("NO_COLOR", "1");
         command.env("PS1", "prompt> ");
+
         let child = pair.slave.spawn_command(command).unwrap();
         let mut reader = pair.master.try_clone_reader().unwrap();
-        let keys = pair.master.take_writer().unwrap();
-        let (tell, bytes) = channel();
+        let input = pair.master.take_writer().unwrap();
+
+        let (sender, output) = channel();
         std::thread::spawn(move || {
             let mut buffer = [0; 4096];
             while let Ok(length @ 1..) = reader.read(&mut buffer) {
-                if tell.send(buffer[..length].to_vec()).is_err() {
+                if sender.send(buffer[..length].to_vec()).is_err() {
                     return;
                 }
             }
         });
-        let emulator = vt100::Parser::new(some(24), some(80), 0);
+
+        let emulator = vt100::Parser::new(non_zero(24), non_zero(80), 0);
         Self {
             child,
-            keys,
+            input,
             master: pair.master,
-            bytes,
+            output,
             emulator,
-            text: String::new(),
+            pending_text: String::new(),
         }
     }
 
-    /// Waits until `wanted` comes, and forgets everything up to there.
-    pub fn wait(&mut self, wanted: &str) {
-        let until = Instant::now() + PATIENCE;
+    /// Waits until `wanted` is printed, and discards the output up to its end.
+    pub fn wait_for_text(&mut self, wanted: &str) {
+        let deadline = Instant::now() + OUTPUT_TIMEOUT;
         loop {
-            if let Some(at) = self.text.find(wanted) {
-                self.text.drain(..at + wanted.len());
+            if let Some(position) = self.pending_text.find(wanted) {
+                self.pending_text.drain(..position + wanted.len());
                 return;
             }
-            assert!(self.more(until), "{wanted:?} never came: {:?}", self.text);
+            assert!(
+                self.read_output(deadline),
+                "{wanted:?} never came: {:?}",
+                self.pending_text
+            );
         }
     }
 
-    /// Waits until `is` is true of the screen.
-    pub fn until(&mut self, what: &str, is: impl Fn(&vt100::Screen) -> bool) {
-        let until = Instant::now() + PATIENCE;
-        while !is(self.screen()) {
-            let more = self.more(until);
+    /// Waits until `condition` holds for the screen.
+    pub fn wait_for_screen(
+        &mut self,
+        description: &str,
+        condition: impl Fn(&vt100::Screen) -> bool,
+    ) {
+        let deadline = Instant::now() + OUTPUT_TIMEOUT;
+        while !condition(self.screen()) {
+            let has_output = self.read_output(deadline);
             assert!(
-                more,
-                "never {what}; the screen:\n{}",
+                has_output,
+                "never {description}; the screen:\n{}",
                 self.screen().contents()
             );
         }
@@ -94,46 +106,47 @@ impl Terminal {
         self.emulator.screen()
     }
 
-    /// Everything that came since it was asked last, control characters included.
+    /// Takes all output that has not been consumed yet, including control characters.
     pub fn take_text(&mut self) -> String {
-        std::mem::take(&mut self.text)
+        std::mem::take(&mut self.pending_text)
     }
 
-    /// `false`: nothing came until then, or it has ended.
-    fn more(&mut self, until: Instant) -> bool {
+    /// Reads the next output. Returns `false` if none arrived before `deadline`, or the program has
+    /// exited.
+    fn read_output(&mut self, deadline: Instant) -> bool {
         let Ok(bytes) = self
-            .bytes
-            .recv_timeout(until.saturating_duration_since(Instant::now()))
+            .output
+            .recv_timeout(deadline.saturating_duration_since(Instant::now()))
         else {
             return false;
         };
         self.emulator.process(&bytes);
-        self.text.push_str(&String::from_utf8_lossy(&bytes));
+        self.pending_text.push_str(&String::from_utf8_lossy(&bytes));
         true
     }
 
-    pub fn keys(&mut self, keys: &str) {
-        self.keys.write_all(keys.as_bytes()).unwrap();
-        self.keys.flush().unwrap();
+    pub fn send_keys(&mut self, typed: &str) {
+        self.input.write_all(typed.as_bytes()).unwrap();
+        self.input.flush().unwrap();
     }
 
     /// Resizes the window; the kernel notifies the program that runs in it.
     pub fn resize(&mut self, rows: u16, columns: u16) {
-        self.master.resize(size(rows, columns)).unwrap();
+        self.master.resize(pty_size(rows, columns)).unwrap();
         self.emulator
             .screen_mut()
-            .set_size(some(rows), some(columns));
+            .set_size(non_zero(rows), non_zero(columns));
     }
 
-    /// Waits for the end, and gives the exit code.
-    pub fn exit(&mut self) -> u32 {
+    /// Waits until the program exits, and returns its exit code.
+    pub fn wait_for_exit(&mut self) -> u32 {
         let code = self.child.wait().unwrap().exit_code();
-        while self.more(Instant::now() + Duration::from_millis(200)) {}
+        while self.read_output(Instant::now() + Duration::from_millis(200)) {}
         code
     }
 }
 
-const fn size(rows: u16, cols: u16) -> PtySize {
+const fn pty_size(rows: u16, cols: u16) -> PtySize {
     PtySize {
         rows,
         cols,
@@ -142,6 +155,6 @@ const fn size(rows: u16, cols: u16) -> PtySize {
     }
 }
 
-fn some(count: u16) -> NonZero<u16> {
+fn non_zero(count: u16) -> NonZero<u16> {
     NonZero::new(count).unwrap()
 }

@@ -8,14 +8,14 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
-/// An authority and the certificate it gave a server.
-pub struct Certificates {
+/// A certificate authority and the server certificate that it issued.
+pub struct TestCertificates {
     pub authority_pem: String,
     config: Arc<ServerConfig>,
 }
 
-impl Certificates {
-    /// For a server that is known by `name` (a DNS name or an address).
+impl TestCertificates {
+    /// Creates the certificates for a server called `name` (a DNS name or an address).
     #[allow(
         deprecated,
         reason = "the plugin is built with ring, and another provider would be a second build"
@@ -25,11 +25,13 @@ impl Certificates {
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let authority =
             CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new([name.to_owned()])
             .unwrap()
             .signed_by(&key, &authority)
             .unwrap();
+
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
@@ -39,6 +41,7 @@ impl Certificates {
                 PrivateKeyDer::Pkcs8(key.serialize_der().into()),
             )
             .unwrap();
+
         Self {
             authority_pem: authority.pem(),
             config: Arc::new(config),
@@ -50,9 +53,9 @@ impl Certificates {
     }
 }
 
-impl Certificates {
-    /// A client's certificate and key in PEM.
-    pub fn client() -> (String, String) {
+impl TestCertificates {
+    /// Generates a client certificate and its key, in PEM.
+    pub fn generate_client_pem() -> (String, String) {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::default().self_signed(&key).unwrap();
         (certificate.pem(), key.serialize_pem())

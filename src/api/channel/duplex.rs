@@ -8,72 +8,78 @@ use std::time::Duration;
 use futures::{SinkExt as _, StreamExt as _};
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
-use super::{Arrival, CLOSE, ExecChannel, STDIN, stdin, understood};
+use super::{
+    CLOSE_STREAM_MARKER, ExecChannel, ExecMessage, STDIN_STREAM, decode_message, stdin_messages,
+};
 
-/// Load balancers close idle connections, many after a minute.
-const PING: Duration = Duration::from_secs(20);
+/// How often an idle connection is pinged. Load balancers close idle connections, many after a
+/// minute.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Input waits here until the connection accepts it, so that neither side blocks the other.
-pub(in crate::api) struct Duplex {
+/// An exec channel that is written and read at the same time. Input is queued until the connection
+/// accepts it, so that neither side blocks the other.
+pub(in crate::api) struct DuplexChannel {
     channel: ExecChannel,
     outbox: VecDeque<Message>,
-    unflushed: bool,
+    needs_flush: bool,
 }
 
-impl Duplex {
+impl DuplexChannel {
     pub(in crate::api) fn new(channel: ExecChannel) -> Self {
         Self {
             channel,
             outbox: VecDeque::new(),
-            unflushed: false,
+            needs_flush: false,
         }
     }
 
-    /// Sends `bytes` as stdin while the caller waits in [`Self::next`].
-    pub(in crate::api) fn send(&mut self, bytes: &[u8]) {
-        self.outbox.extend(stdin(bytes));
+    /// Queues `bytes` for stdin. They are sent while the caller waits in [`Self::next_message`].
+    pub(in crate::api) fn queue_stdin(&mut self, bytes: &[u8]) {
+        self.outbox.extend(stdin_messages(bytes));
     }
 
-    /// Ends stdin, if the protocol supports that.
-    pub(in crate::api) fn end_stdin(&mut self) {
-        self.outbox.extend(
-            self.channel
-                .can_end_stdin
-                .then(|| Message::binary(vec![CLOSE, STDIN])),
-        );
+    /// Closes stdin, if the protocol supports that.
+    pub(in crate::api) fn close_stdin(&mut self) {
+        if self.channel.can_close_stdin {
+            self.outbox
+                .push_back(Message::binary(vec![CLOSE_STREAM_MARKER, STDIN_STREAM]));
+        }
     }
 
-    /// The next part of the output. `Err`: how the connection ended. Cancelling the call loses nothing.
-    pub(in crate::api) async fn next(&mut self) -> Result<Arrival, String> {
+    /// Waits for the next message. The error says how the connection ended. Cancelling the call
+    /// loses nothing.
+    pub(in crate::api) async fn next_message(&mut self) -> Result<ExecMessage, String> {
         loop {
-            let message = tokio::time::timeout(PING, poll_fn(|context| self.poll(context))).await;
-            match message.map(understood) {
+            let message =
+                tokio::time::timeout(PING_INTERVAL, poll_fn(|context| self.poll_socket(context)))
+                    .await;
+            match message.map(decode_message) {
                 Err(_) => self.outbox.push_back(Message::Ping(Bytes::new())),
                 Ok(Ok(None)) => {}
-                Ok(Ok(Some(arrival))) => return Ok(arrival),
-                Ok(Err(how)) => return Err(how),
+                Ok(Ok(Some(exec_message))) => return Ok(exec_message),
+                Ok(Err(reason)) => return Err(reason),
             }
         }
     }
 
     /// Waits until everything is sent (`None`), or output arrives.
-    pub(in crate::api) async fn sent(&mut self) -> Result<Option<Arrival>, String> {
+    pub(in crate::api) async fn flush_or_receive(&mut self) -> Result<Option<ExecMessage>, String> {
         loop {
-            let message = poll_fn(|context| match self.poll(context) {
+            let message = poll_fn(|context| match self.poll_socket(context) {
                 Poll::Ready(message) => Poll::Ready(Some(message)),
-                Poll::Pending if self.outbox.is_empty() && !self.unflushed => Poll::Ready(None),
+                Poll::Pending if self.outbox.is_empty() && !self.needs_flush => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             });
             let Some(message) = message.await else {
                 return Ok(None);
             };
-            if let Some(arrival) = understood(message)? {
-                return Ok(Some(arrival));
+            if let Some(exec_message) = decode_message(message)? {
+                return Ok(Some(exec_message));
             }
         }
     }
 
-    fn poll(
+    fn poll_socket(
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Message, tokio_tungstenite::tungstenite::Error>>> {
@@ -88,12 +94,13 @@ impl Duplex {
                         .outbox
                         .pop_front()
                         .map(|message| socket.start_send_unpin(message));
-                    self.unflushed = sent.is_some_and(|sent| sent.is_ok());
+                    self.needs_flush = sent.is_some_and(|sent| sent.is_ok());
                 }
             }
         }
-        if self.unflushed && socket.poll_flush_unpin(context).is_ready() {
-            self.unflushed = false;
+
+        if self.needs_flush && socket.poll_flush_unpin(context).is_ready() {
+            self.needs_flush = false;
         }
         socket.poll_next_unpin(context)
     }

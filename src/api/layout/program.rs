@@ -1,18 +1,19 @@
-//! Which container of a pod runs the server: its program decides, then other signs.
+//! Finds the container of a pod that runs the server: mainly by its program, then by other signs.
 //!
-//! Containers with the tools of MariaDB share image, variables, socket and volumes with the server.
+//! Sidecars with MariaDB's tools share image, variables, socket and volumes with the server.
 
 use super::{LayoutContainer, is_datadir};
 
-/// A container is a server if its program or image is one, or if it has the usual port and a data directory.
-const ENOUGH: u32 = 3;
+/// The score from which a container counts as a server. It is reached by a server program or image,
+/// or by the usual port together with a data directory.
+const MIN_SERVER_SCORE: u32 = 3;
 
-/// The container of a template that runs the server. `None`: there is none.
-pub(super) fn server(containers: &[LayoutContainer]) -> Option<&LayoutContainer> {
+/// The container of a template that runs the server, if any.
+pub(super) fn find_server_container(containers: &[LayoutContainer]) -> Option<&LayoutContainer> {
     let scored = containers
         .iter()
-        .map(|container| (score(container), container))
-        .filter(|(score, _)| *score >= ENOUGH);
+        .map(|container| (server_score(container), container))
+        .filter(|(score, _)| *score >= MIN_SERVER_SCORE);
     // `min_by_key` keeps the first of equals.
     scored
         .min_by_key(|(score, _)| std::cmp::Reverse(*score))
@@ -31,24 +32,25 @@ pub(super) fn has_proxy(containers: &[LayoutContainer]) -> bool {
 
 /// What a container runs, as far as its template shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Program {
+enum ContainerProgram {
     Server,
     /// The default program of the image.
-    Default,
+    ImageDefault,
     /// A script or program whose content is not in the template.
-    Hidden,
-    /// The template contains all of it, and it starts no server.
+    Opaque,
+    /// A command that is fully visible in the template and starts no server.
     Other,
 }
 
 /// How likely it is that the container is the server.
-fn score(container: &LayoutContainer) -> u32 {
+fn server_score(container: &LayoutContainer) -> u32 {
     let image = image_name(&container.image);
-    let is_beside = |name: &str| BESIDE.iter().any(|word| name.contains(word));
-    if is_beside(image) {
+    let is_sidecar_name = |name: &str| SIDECAR_KEYWORDS.iter().any(|word| name.contains(word));
+    if is_sidecar_name(image) {
         return 0;
     }
-    let program = program(container);
+
+    let program = classify_container(container);
     let has_variable = |prefix: &str| {
         container
             .env
@@ -56,24 +58,26 @@ fn score(container: &LayoutContainer) -> u32 {
             .any(|variable| variable.name.starts_with(prefix))
     };
     let words = || container.command.iter().chain(&container.args);
-    let says_mariadb = image.contains("mariadb")
+    let mentions_mariadb = image.contains("mariadb")
         || has_variable("MARIADB_")
         || words().any(|word| word.contains("mariadb"));
-    if !says_mariadb
+    if !mentions_mariadb
         && ["mysql", "percona"]
             .iter()
             .any(|other| image.starts_with(other))
     {
         return 0;
     }
-    let is_named_otherwise =
-        is_beside(&container.name) || words().any(|word| word.ends_with(".sh") && is_beside(word));
-    let by_program = match program {
-        Program::Server => 8,
-        Program::Default if image.contains("mariadb") => 8,
-        Program::Hidden if image.contains("mariadb") && !is_named_otherwise => 3,
-        Program::Default | Program::Hidden | Program::Other => 0,
+
+    let is_named_like_sidecar = is_sidecar_name(&container.name)
+        || words().any(|word| word.ends_with(".sh") && is_sidecar_name(word));
+    let program_score = match program {
+        ContainerProgram::Server => 8,
+        ContainerProgram::ImageDefault if image.contains("mariadb") => 8,
+        ContainerProgram::Opaque if image.contains("mariadb") && !is_named_like_sidecar => 3,
+        ContainerProgram::ImageDefault | ContainerProgram::Opaque | ContainerProgram::Other => 0,
     };
+
     let writes_data =
         |mount: &super::VolumeMount| is_datadir(&mount.mount_path) && !mount.read_only;
     let evidence = [
@@ -91,16 +95,23 @@ fn score(container: &LayoutContainer) -> u32 {
             1,
         ),
     ];
-    let usual: u32 = evidence
+    let evidence_score: u32 = evidence
         .into_iter()
-        .filter(|(holds, _)| *holds)
+        .filter(|(applies, _)| *applies)
         .map(|(_, weight)| weight)
         .sum();
-    by_program + if is_named_otherwise { usual / 2 } else { usual }
+
+    program_score
+        + if is_named_like_sidecar {
+            evidence_score / 2
+        } else {
+            evidence_score
+        }
 }
 
-/// Images, containers and scripts beside a MariaDB server that may have its name.
-const BESIDE: [&str; 11] = [
+/// Words in the names of images, containers and scripts that accompany a MariaDB server, and may
+/// therefore also contain "mariadb".
+const SIDECAR_KEYWORDS: [&str; 11] = [
     "operator",
     "exporter",
     "agent",
@@ -114,17 +125,19 @@ const BESIDE: [&str; 11] = [
     "mariadb-client",
 ];
 
-/// `bed.local:5000/team/mariadb:10.11@sha256:…` → `mariadb`
+/// The bare name of an image: `mariadb` for `bed.local:5000/team/mariadb:10.11@sha256:…`.
 fn image_name(image: &str) -> &str {
     let path = image.split('@').next().unwrap_or(image);
-    base(path).split(':').next().unwrap_or(path)
+    basename(path).split(':').next().unwrap_or(path)
 }
 
-fn program(container: &LayoutContainer) -> Program {
-    let (command, args) = (&container.command, &container.args);
+fn classify_container(container: &LayoutContainer) -> ContainerProgram {
+    let command = &container.command;
+    let args = &container.args;
     if command.is_empty() && args.first().is_none_or(|first| first.starts_with('-')) {
-        return Program::Default;
+        return ContainerProgram::ImageDefault;
     }
+
     // A word with blanks is a shell script; the others are one command.
     let (scripts, words): (Vec<&String>, Vec<&String>) = command
         .iter()
@@ -135,12 +148,13 @@ fn program(container: &LayoutContainer) -> Program {
         .iter()
         .flat_map(|script| simple_commands(script))
         .chain([line]);
-    let mut program = Program::Other;
+
+    let mut program = ContainerProgram::Other;
     for line in lines {
-        match program_of(&line) {
-            Program::Server => return Program::Server,
-            Program::Hidden => program = Program::Hidden,
-            Program::Default | Program::Other => {}
+        match classify_command(&line) {
+            ContainerProgram::Server => return ContainerProgram::Server,
+            ContainerProgram::Opaque => program = ContainerProgram::Opaque,
+            ContainerProgram::ImageDefault | ContainerProgram::Other => {}
         }
     }
     program
@@ -148,159 +162,66 @@ fn program(container: &LayoutContainer) -> Program {
 
 /// The words of each command of a shell script, without quotes and assignments before it.
 fn simple_commands(script: &str) -> impl Iterator<Item = Vec<&str>> {
-    let is_end = |c: char| matches!(c, '\n' | ';' | '|' | '&' | '(' | ')' | '{' | '}' | '`');
-    script.split(is_end).map(|command| {
+    let is_separator = |c: char| matches!(c, '\n' | ';' | '|' | '&' | '(' | ')' | '{' | '}' | '`');
+    script.split(is_separator).map(|command| {
         let words = command
             .split_whitespace()
             .map(|word| word.trim_matches(['"', '\'']));
-        let is_before = |word: &&str| {
+        let is_prefix = |word: &&str| {
             ["if", "then", "else", "do", "while", "until", "!"].contains(word) || word.contains('=')
         };
-        words.skip_while(is_before).collect()
+        words.skip_while(is_prefix).collect()
     })
 }
 
 /// Programs that run another one, which is in their arguments.
 const LAUNCHERS: &str = "sh bash ash dash exec nohup env nice ionice timeout time command gosu su-exec su sudo setpriv runuser tini dumb-init";
 
-fn program_of(words: &[&str]) -> Program {
+fn classify_command(words: &[&str]) -> ContainerProgram {
     let Some(first) = words.first() else {
-        return Program::Other;
+        return ContainerProgram::Other;
     };
-    if is_server(first) {
-        return Program::Server;
+    if is_server_program(first) {
+        return ContainerProgram::Server;
     }
-    let launches = LAUNCHERS.split(' ').any(|launcher| launcher == base(first))
+
+    let is_launcher = LAUNCHERS
+        .split(' ')
+        .any(|launcher| launcher == basename(first))
         || first.ends_with("entrypoint.sh");
-    if launches && words[1..].iter().any(|word| is_server(word)) {
-        return Program::Server;
+    if is_launcher && words[1..].iter().any(|word| is_server_program(word)) {
+        return ContainerProgram::Server;
     }
-    let is_script = |word: &&str| word.ends_with(".sh") || (word.contains('/') && !is_in_bin(word));
-    let is_hidden = is_script(first)
+
+    let is_script =
+        |word: &&str| word.ends_with(".sh") || (word.contains('/') && !is_in_bin_directory(word));
+    let is_opaque = is_script(first)
         || ["source", "."].contains(first)
-        || (launches && words[1..].iter().any(is_script));
-    if is_hidden {
-        Program::Hidden
+        || (is_launcher && words[1..].iter().any(is_script));
+    if is_opaque {
+        ContainerProgram::Opaque
     } else {
-        Program::Other
+        ContainerProgram::Other
     }
 }
 
-/// `mysqld` is also the name of a directory with sockets and logs.
-fn is_server(word: &str) -> bool {
+/// Whether a word of a command is the server program. A path counts only in a `bin` directory,
+/// because `mysqld` is also the name of a directory with sockets and logs.
+fn is_server_program(word: &str) -> bool {
     let is_bitnami = word.contains("/bitnami/scripts/mariadb") && word.ends_with("/run.sh");
-    let is_named = ["mariadbd", "mysqld", "mariadbd-safe", "mysqld_safe"].contains(&base(word));
-    is_bitnami || (is_named && (!word.contains('/') || is_in_bin(word)))
+    let is_named = ["mariadbd", "mysqld", "mariadbd-safe", "mysqld_safe"].contains(&basename(word));
+    is_bitnami || (is_named && (!word.contains('/') || is_in_bin_directory(word)))
 }
 
-fn is_in_bin(path: &str) -> bool {
+fn is_in_bin_directory(path: &str) -> bool {
     path.rsplit('/')
         .nth(1)
         .is_some_and(|folder| ["bin", "sbin", "libexec"].contains(&folder))
 }
 
-fn base(path: &str) -> &str {
+fn basename(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    /// The name of the server's container.
-    fn found(containers: Value) -> Option<String> {
-        let containers: Vec<LayoutContainer> = serde_json::from_value(containers).unwrap();
-        server(&containers).map(|container| container.name.clone())
-    }
-
-    #[test]
-    fn the_server_is_found_by_its_program_wherever_it_stands() {
-        let data = json!([{"name": "data", "mountPath": "/var/lib/mysql"}]);
-        let port = json!([{"containerPort": 3306}]);
-        let password = json!([{"name": "MARIADB_ROOT_PASSWORD"}]);
-        let plain = json!({"name": "server", "image": "mariadb:11.8", "volumeMounts": data, "env": password});
-        let unnamed = json!({"name": "server", "image": "registry/shop:7", "volumeMounts": data, "env": password});
-        let scripted = json!({"name": "server", "image": "mariadb:11.8", "command": ["bash", "/cfg/start.sh"], "volumeMounts": data});
-        let dump = "while sleep 3600; do mariadb-dump -S /run/mysqld/mysqld.sock -A >/backup/all.sql; done";
-        let beside = [
-            json!({"command": ["sh", "-c", dump]}),
-            json!({"args": ["bash", "-c", "until pidof mariadbd; do sleep 1; done; cd /run/mysqld && tail -F slow.log"]}),
-            json!({"command": ["sleep", "infinity"]}),
-            json!({"command": ["bash", "/cfg/nightly-dump.sh"]}),
-            json!({"command": ["mariadb-backup", "--backup", "--socket=/run/mysqld/mysqld.sock"]}),
-        ];
-        for server in [&plain, &unnamed, &scripted] {
-            for tools in &beside {
-                let mut tools = tools.clone();
-                tools["name"] = json!("mariadb");
-                tools["image"] = json!("mariadb:11.8");
-                tools["env"] = password.clone();
-                tools["volumeMounts"] =
-                    json!([{"name": "data", "mountPath": "/var/lib/mysql", "readOnly": true}]);
-                for containers in [json!([tools, server]), json!([server, tools])] {
-                    assert_eq!(
-                        found(containers).as_deref(),
-                        Some("server"),
-                        "{tools} beside {server}"
-                    );
-                }
-                assert_eq!(found(json!([tools])), None, "{tools}");
-            }
-        }
-        assert_eq!(
-            found(json!([{"name": "x", "image": "own:1", "ports": port, "volumeMounts": data}]))
-                .as_deref(),
-            Some("x")
-        );
-    }
-
-    #[test]
-    fn a_server_is_recognized_by_the_program_that_a_command_starts() {
-        for (words, program) in [
-            (&["mariadbd", "--user=mysql"][..], Program::Server),
-            (&["/usr/sbin/mysqld"], Program::Server),
-            (&["docker-entrypoint.sh", "mariadbd"], Program::Server),
-            (
-                &[
-                    "tini",
-                    "--",
-                    "bash",
-                    "-c",
-                    "x=1\nif [ -e /a ]; then exec gosu mysql mariadbd $x; fi",
-                ],
-                Program::Server,
-            ),
-            (
-                &[
-                    "bash",
-                    "-ec",
-                    "exec /opt/bitnami/scripts/mariadb/entrypoint.sh /opt/bitnami/scripts/mariadb/run.sh",
-                ],
-                Program::Server,
-            ),
-            (
-                &[
-                    "sh",
-                    "-c",
-                    "touch /tmp/log; docker-entrypoint.sh mariadbd >>/tmp/log & tail -f /tmp/log",
-                ],
-                Program::Server,
-            ),
-            (&["bash", "/etc/mysql/conf.d/start.sh"], Program::Hidden),
-            (&["sh", "-c", ". /cfg/start"], Program::Hidden),
-            (
-                &["sh", "-c", "ps | grep mysqld; ls /run/mysqld"],
-                Program::Other,
-            ),
-            (&["tail", "-f", "/var/log/mysqld"], Program::Other),
-        ] {
-            let container = LayoutContainer {
-                command: words.iter().map(|word| (*word).to_owned()).collect(),
-                ..LayoutContainer::default()
-            };
-            assert_eq!(super::program(&container), program, "{words:?}");
-        }
-    }
-}
+mod tests;

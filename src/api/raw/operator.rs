@@ -1,5 +1,5 @@
-//! Objects of mariadb-operator. Their fields have moved between releases, so each is read by its path. One that does not exist or has
-//! another type is absent, and does not affect the others.
+//! Objects of mariadb-operator. Their fields have moved between releases, so each is read by its
+//! path. One that does not exist or has another type is absent, and does not affect the others.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -10,22 +10,22 @@ use crate::api::objects::BackupOwner;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::operator as model;
-use crate::model::position::Position;
+use crate::model::position::GaleraPosition;
 
-use super::{Condition, Metadata};
+use super::{ObjectMetadata, RawCondition};
 
-/// A `MariaDB` object of any of its groups.
+/// A `MariaDB` object of any API group of mariadb-operator.
 #[derive(Deserialize)]
-pub(in crate::api) struct MariaDb {
-    metadata: Metadata,
+pub(in crate::api) struct RawMariaDb {
+    metadata: ObjectMetadata,
     #[serde(default)]
     spec: Value,
     #[serde(default)]
     status: Value,
 }
 
-impl MariaDb {
-    pub(in crate::api) fn into_model(self, group: model::ApiGroup) -> model::OperatorView {
+impl RawMariaDb {
+    pub(in crate::api) fn into_model(self, group: model::OperatorApiGroup) -> model::OperatorView {
         let Self {
             metadata,
             spec,
@@ -37,15 +37,15 @@ impl MariaDb {
             namespace: metadata.namespace,
             uid: metadata.uid,
             generation: metadata.generation,
-            deletion: metadata.deletion_timestamp,
-            spec: read_spec(&spec),
-            status: read_status(&status),
+            deletion_timestamp: metadata.deletion_timestamp,
+            spec: parse_spec(&spec),
+            status: parse_status(&status),
         }
     }
 }
 
-fn read_spec(spec: &Value) -> model::OperatorSpec {
-    let is_on = |mode: &str| switch(spec, &format!("/{mode}/enabled")) == Some(true);
+fn parse_spec(spec: &Value) -> model::OperatorSpec {
+    let is_on = |mode: &str| bool_at(spec, &format!("/{mode}/enabled")) == Some(true);
     let (mode, block) = if is_on("galera") {
         (model::ClusterMode::Galera, "/galera")
     } else if is_on("replication") {
@@ -54,101 +54,106 @@ fn read_spec(spec: &Value) -> model::OperatorSpec {
         (model::ClusterMode::Standalone, "/none")
     };
     let block = spec.pointer(block).unwrap_or(&Value::Null);
-    // Up to v0.0.25 an object with repository and tag.
-    let image = text(spec, "/image").or_else(|| {
+
+    // Up to v0.0.25, the image is an object with repository and tag.
+    let image = string_at(spec, "/image").or_else(|| {
         Some(format!(
             "{}:{}",
-            text(spec, "/image/repository")?,
-            text(spec, "/image/tag")?
+            string_at(spec, "/image/repository")?,
+            string_at(spec, "/image/tag")?
         ))
     });
+
     model::OperatorSpec {
         image,
         // The API server adds the default to every object.
-        replicas: number(spec, "/replicas").unwrap_or(1),
-        suspended: switch(spec, "/suspend").unwrap_or(false),
-        update_strategy: text(spec, "/updateStrategy/type"),
-        partition: number(spec, "/updateStrategy/rollingUpdate/partition"),
+        replicas: u32_at(spec, "/replicas").unwrap_or(1),
+        is_suspended: bool_at(spec, "/suspend").unwrap_or(false),
+        update_strategy: string_at(spec, "/updateStrategy/type"),
+        partition: u32_at(spec, "/updateStrategy/rollingUpdate/partition"),
         mode,
-        primary_index: number(block, "/primary/podIndex").map(Ordinal),
-        auto_failover: switch(block, "/primary/autoFailover")
-            .or_else(|| switch(block, "/primary/automaticFailover")),
-        recovery_enabled: switch(block, "/recovery/enabled"),
-        force_bootstrap_in: text(block, "/recovery/forceClusterBootstrapInPod"),
-        min_cluster_size: block.pointer("/recovery/minClusterSize").and_then(words),
-        max_scale: text(spec, "/maxScaleRef/name"),
-        data_plane_image: text(block, "/agent/image")
-            .or_else(|| text(block, "/initContainer/image")),
-        seeds_from: text(
+        primary_index: u32_at(block, "/primary/podIndex").map(Ordinal),
+        auto_failover: bool_at(block, "/primary/autoFailover")
+            .or_else(|| bool_at(block, "/primary/automaticFailover")),
+        recovery_enabled: bool_at(block, "/recovery/enabled"),
+        force_bootstrap_pod: string_at(block, "/recovery/forceClusterBootstrapInPod"),
+        min_cluster_size: block
+            .pointer("/recovery/minClusterSize")
+            .and_then(scalar_to_string),
+        max_scale_ref: string_at(spec, "/maxScaleRef/name"),
+        data_plane_image: string_at(block, "/agent/image")
+            .or_else(|| string_at(block, "/initContainer/image")),
+        replica_bootstrap_backup: string_at(
             block,
             "/replica/bootstrapFrom/physicalBackupTemplateRef/name",
         ),
-        recovers_replicas: switch(block, "/replica/recovery/enabled").unwrap_or(false),
-        maintenance: spec.pointer("/maintenance").and_then(read_maintenance),
-        primary_cluster: text(spec, "/multiCluster/primary").filter(|_| is_on("multiCluster")),
-        binary_log_archive: text(spec, "/pointInTimeRecoveryRef/name"),
+        recovers_replicas: bool_at(block, "/replica/recovery/enabled").unwrap_or(false),
+        maintenance: spec.pointer("/maintenance").and_then(parse_maintenance),
+        primary_cluster: string_at(spec, "/multiCluster/primary").filter(|_| is_on("multiCluster")),
+        binary_log_archive: string_at(spec, "/pointInTimeRecoveryRef/name"),
     }
 }
 
-fn read_maintenance(mode: &Value) -> Option<model::Maintenance> {
-    let is_on = |part: &str| switch(mode, part) == Some(true);
-    is_on("/enabled").then(|| model::Maintenance {
-        cordon: is_on("/cordon"),
-        drains: is_on("/drainConnections"),
+fn parse_maintenance(mode: &Value) -> Option<model::MaintenanceMode> {
+    let is_on = |part: &str| bool_at(mode, part) == Some(true);
+    is_on("/enabled").then(|| model::MaintenanceMode {
+        is_cordoned: is_on("/cordon"),
+        drains_connections: is_on("/drainConnections"),
         read_only: is_on("/readOnly"),
     })
 }
 
-fn read_status(status: &Value) -> model::MariaDbStatus {
+fn parse_status(status: &Value) -> model::MariaDbStatus {
     let roles = status
         .pointer("/replication/roles")
         .or_else(|| status.pointer("/replicationStatus"));
     model::MariaDbStatus {
-        conditions: conditions(status),
-        current_primary: text(status, "/currentPrimary"),
-        current_primary_index: number(status, "/currentPrimaryPodIndex").map(Ordinal),
-        primary_failing_since: time(status, "/currentPrimaryFailingSince"),
-        roles: entries(roles, |role| role.as_str().map(str::to_owned)),
-        recovery: status.pointer("/galeraRecovery").map(read_recovery),
-        scale_out_from: number(status, "/scaleOutInitialIndex").map(Ordinal),
-        server_certificate_ends: time(status, "/tls/serverCert/notAfter"),
-        last_archived: text(status, "/pointInTimeRecovery/lastArchivedGtid")
+        conditions: parse_conditions(status),
+        current_primary: string_at(status, "/currentPrimary"),
+        current_primary_index: u32_at(status, "/currentPrimaryPodIndex").map(Ordinal),
+        primary_failing_since: timestamp_at(status, "/currentPrimaryFailingSince"),
+        roles: parse_map(roles, |role| role.as_str().map(str::to_owned)),
+        recovery: status.pointer("/galeraRecovery").map(parse_recovery),
+        scale_out_from: u32_at(status, "/scaleOutInitialIndex").map(Ordinal),
+        server_certificate_not_after: timestamp_at(status, "/tls/serverCert/notAfter"),
+        last_archived_gtid: string_at(status, "/pointInTimeRecovery/lastArchivedGtid")
             .and_then(|gtid| gtid.parse().ok()),
     }
 }
 
-fn read_recovery(recovery: &Value) -> model::GaleraRecovery {
+fn parse_recovery(recovery: &Value) -> model::GaleraRecovery {
     let state = |entry: &Value| {
-        let safe_to_bootstrap = switch(entry, "/safeToBootstrap")?;
-        Some(model::RecordedState {
-            position: position(entry)?,
+        let safe_to_bootstrap = bool_at(entry, "/safeToBootstrap")?;
+        Some(model::RecordedGrastate {
+            position: parse_position(entry)?,
             safe_to_bootstrap,
         })
     };
+
     model::GaleraRecovery {
-        states: entries(recovery.pointer("/state"), state),
-        recovered: entries(recovery.pointer("/recovered"), position),
-        bootstrap_pod: text(recovery, "/bootstrap/pod"),
-        bootstrap_at: time(recovery, "/bootstrap/time"),
-        pods_restarted: switch(recovery, "/podsRestarted").unwrap_or(false),
+        grastates: parse_map(recovery.pointer("/state"), state),
+        recovered_positions: parse_map(recovery.pointer("/recovered"), parse_position),
+        bootstrap_pod: string_at(recovery, "/bootstrap/pod"),
+        bootstrap_at: timestamp_at(recovery, "/bootstrap/time"),
+        has_restarted_pods: bool_at(recovery, "/podsRestarted").unwrap_or(false),
     }
 }
 
-fn position(entry: &Value) -> Option<Position> {
-    let uuid: Uuid = text(entry, "/uuid")?.parse().ok()?;
+fn parse_position(entry: &Value) -> Option<GaleraPosition> {
+    let uuid: Uuid = string_at(entry, "/uuid")?.parse().ok()?;
     let seqno = entry.pointer("/seqno")?.as_i64()?;
-    Some(Position {
+    Some(GaleraPosition {
         uuid,
         seqno: u64::try_from(seqno).ok(),
         gtid: None,
     })
 }
 
-fn conditions(status: &Value) -> Vec<model::Condition> {
+fn parse_conditions(status: &Value) -> Vec<model::Condition> {
     let read = |condition: &Value| {
-        Condition::deserialize(condition)
+        RawCondition::deserialize(condition)
             .ok()
-            .map(Condition::into_operator)
+            .map(RawCondition::into_operator_condition)
     };
     status
         .pointer("/conditions")
@@ -159,13 +164,14 @@ fn conditions(status: &Value) -> Vec<model::Condition> {
         .collect()
 }
 
-impl Condition {
-    fn into_operator(self) -> model::Condition {
-        let holds = match self.status.as_str() {
+impl RawCondition {
+    fn into_operator_condition(self) -> model::Condition {
+        let status = match self.status.as_str() {
             "True" => Some(true),
             "False" => Some(false),
             _ => None,
         };
+
         let Self {
             r#type: name,
             reason,
@@ -175,7 +181,7 @@ impl Condition {
         } = self;
         model::Condition {
             name,
-            holds,
+            status,
             reason,
             message,
             since,
@@ -185,16 +191,17 @@ impl Condition {
 
 /// A `Backup` or `PhysicalBackup`.
 #[derive(Deserialize)]
-pub(in crate::api) struct Backup {
-    metadata: Metadata,
+pub(in crate::api) struct RawOperatorBackup {
+    metadata: ObjectMetadata,
     #[serde(default)]
     spec: Value,
     #[serde(default)]
     status: Value,
 }
 
-impl Backup {
-    /// The backup, and the name of its `MariaDB` object. `None`: it names none, or one in another namespace.
+impl RawOperatorBackup {
+    /// Converts to the namespace, the name of the `MariaDB` object, and the backup. `None` if it
+    /// refers to no such object, or to one in another namespace.
     pub(in crate::api) fn into_model(
         self,
         kind: model::BackupKind,
@@ -204,25 +211,26 @@ impl Backup {
             spec,
             status,
         } = self;
-        let cluster = text(&spec, "/mariaDbRef/name")?;
-        if text(&spec, "/mariaDbRef/namespace")
+        let cluster = string_at(&spec, "/mariaDbRef/name")?;
+        if string_at(&spec, "/mariaDbRef/namespace")
             .is_some_and(|namespace| namespace != metadata.namespace)
         {
             return None;
         }
+
         let backup = model::OperatorBackup {
             kind,
-            storage: storage(&spec, &metadata.name),
+            storage: storage_address(&spec, &metadata.name),
             name: metadata.name,
             uid: metadata.uid,
-            created: metadata.creation_timestamp,
-            schedule: text(&spec, "/schedule/cron"),
-            suspended: switch(&spec, "/schedule/suspend").unwrap_or(false),
-            complete: conditions(&status)
+            created_at: metadata.creation_timestamp,
+            schedule: string_at(&spec, "/schedule/cron"),
+            is_suspended: bool_at(&spec, "/schedule/suspend").unwrap_or(false),
+            complete_condition: parse_conditions(&status)
                 .into_iter()
                 .find(|condition| condition.name == "Complete"),
-            last_scheduled: time(&status, "/lastScheduleTime"),
-            copy_succeeded: metadata
+            last_scheduled: timestamp_at(&status, "/lastScheduleTime"),
+            copy_succeeded_at: metadata
                 .annotations
                 .copy_succeeded
                 .and_then(|at| at.parse().ok()),
@@ -232,22 +240,24 @@ impl Backup {
     }
 }
 
-/// A PVC that the operator creates has the name of the object.
-fn storage(spec: &Value, name: &str) -> Option<String> {
-    let bucket = text(spec, "/storage/s3/bucket").map(|bucket| {
+/// The address of a backup's storage, such as `s3://bucket/prefix` or `pvc/name`. A PVC that the
+/// operator creates is named after the backup object.
+fn storage_address(spec: &Value, name: &str) -> Option<String> {
+    let bucket = string_at(spec, "/storage/s3/bucket").map(|bucket| {
         format!(
             "s3://{bucket}/{}",
-            text(spec, "/storage/s3/prefix").unwrap_or_default()
+            string_at(spec, "/storage/s3/prefix").unwrap_or_default()
         )
     });
-    let named = text(spec, "/storage/volume/persistentVolumeClaim/claimName");
-    let claim = named.or_else(|| {
+    let claim_name = string_at(spec, "/storage/volume/persistentVolumeClaim/claimName");
+    let claim = claim_name.or_else(|| {
         spec.pointer("/storage/persistentVolumeClaim")
             .map(|_| name.to_owned())
     });
     let snapshots = spec
         .pointer("/storage/volumeSnapshot")
         .map(|_| "volumesnapshot/".to_owned());
+
     bucket
         .or(claim.map(|claim| format!("pvc/{claim}")))
         .or(snapshots)
@@ -255,22 +265,23 @@ fn storage(spec: &Value, name: &str) -> Option<String> {
 
 /// A Job that runs a backup.
 #[derive(Deserialize)]
-pub(in crate::api) struct Job {
-    metadata: Metadata,
+pub(in crate::api) struct RawBackupJob {
+    metadata: ObjectMetadata,
     #[serde(default)]
-    status: JobStatus,
+    status: RawJobStatus,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct JobStatus {
+struct RawJobStatus {
     start_time: Option<Timestamp>,
     completion_time: Option<Timestamp>,
-    conditions: Vec<Condition>,
+    conditions: Vec<RawCondition>,
 }
 
-impl Job {
-    /// The Job and its owner: a backup, or the CronJob of the backup with the same name. `None`: it does not belong to a backup.
+impl RawBackupJob {
+    /// Converts to the namespace, the owner (a backup, or the CronJob of the backup with the same
+    /// name) and the run. `None` if the Job has no such owner.
     pub(in crate::api) fn into_model(
         mut self,
     ) -> Option<(String, (BackupOwner, model::BackupRun))> {
@@ -280,33 +291,35 @@ impl Job {
             "CronJob" => BackupOwner::CronJob(owner.name),
             _ => return None,
         };
+
         let condition = |name: &str| {
             self.status
                 .conditions
                 .iter()
                 .find(|found| found.r#type == name && found.status == "True")
         };
-        let end = match (condition("Failed"), condition("Complete")) {
-            (Some(failed), _) => model::RunEnd::Failed {
+        let state = match (condition("Failed"), condition("Complete")) {
+            (Some(failed), _) => model::BackupRunState::Failed {
                 at: failed.last_transition_time,
-                why: failed.words(),
+                reason: failed.description(),
             },
-            (None, Some(_)) => model::RunEnd::Succeeded {
+            (None, Some(_)) => model::BackupRunState::Succeeded {
                 at: self.status.completion_time,
             },
-            (None, None) => model::RunEnd::Running,
+            (None, None) => model::BackupRunState::Running,
         };
-        let started = self.status.start_time.or(self.metadata.creation_timestamp);
+
+        let started_at = self.status.start_time.or(self.metadata.creation_timestamp);
         let run = model::BackupRun {
             job: self.metadata.name,
-            started,
-            end,
+            started_at,
+            state,
         };
         Some((self.metadata.namespace, (owner, run)))
     }
 }
 
-fn text(value: &Value, path: &str) -> Option<String> {
+fn string_at(value: &Value, path: &str) -> Option<String> {
     value
         .pointer(path)?
         .as_str()
@@ -314,8 +327,8 @@ fn text(value: &Value, path: &str) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// A number or a text, as text.
-fn words(value: &Value) -> Option<String> {
+/// Formats a JSON number or string as a string.
+fn scalar_to_string(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
@@ -323,19 +336,19 @@ fn words(value: &Value) -> Option<String> {
     }
 }
 
-fn switch(value: &Value, path: &str) -> Option<bool> {
+fn bool_at(value: &Value, path: &str) -> Option<bool> {
     value.pointer(path)?.as_bool()
 }
 
-fn number(value: &Value, path: &str) -> Option<u32> {
+fn u32_at(value: &Value, path: &str) -> Option<u32> {
     value.pointer(path)?.as_u64()?.try_into().ok()
 }
 
-fn time(value: &Value, path: &str) -> Option<Timestamp> {
+fn timestamp_at(value: &Value, path: &str) -> Option<Timestamp> {
     value.pointer(path)?.as_str()?.parse().ok()
 }
 
-fn entries<T>(
+fn parse_map<T>(
     map: Option<&Value>,
     read: impl Fn(&Value) -> Option<T>,
 ) -> std::collections::BTreeMap<String, T> {

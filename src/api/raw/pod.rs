@@ -6,23 +6,27 @@ use serde::Deserialize;
 use crate::api::objects::OwnedPod;
 use crate::model::kubernetes as model;
 
-use super::{Condition, Metadata};
+use super::{ObjectMetadata, RawCondition};
 
 const REVISION_LABEL: &str = "controller-revision-hash";
-const CONTROLLER_LABELS: [&str; 3] = [REVISION_LABEL, model::POD_NAME, model::POD_INDEX];
+const CONTROLLER_LABELS: [&str; 3] = [
+    REVISION_LABEL,
+    model::POD_NAME_LABEL,
+    model::POD_INDEX_LABEL,
+];
 
 #[derive(Deserialize)]
-pub(in crate::api) struct Pod {
-    metadata: Metadata,
+pub(in crate::api) struct RawPod {
+    metadata: ObjectMetadata,
     #[serde(default)]
-    spec: PodSpec,
+    spec: RawPodSpec,
     #[serde(default)]
-    status: PodStatus,
+    status: RawPodStatus,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct PodSpec {
+struct RawPodSpec {
     node_name: Option<String>,
     termination_grace_period_seconds: Option<i64>,
     containers: Vec<ContainerSpec>,
@@ -51,13 +55,13 @@ struct ClaimReference {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct PodStatus {
+struct RawPodStatus {
     phase: String,
     reason: String,
     message: String,
     #[serde(rename = "podIP")]
     pod_ip: Option<String>,
-    conditions: Vec<Condition>,
+    conditions: Vec<RawCondition>,
     container_statuses: Vec<ContainerStatus>,
     init_container_statuses: Vec<ContainerStatus>,
 }
@@ -74,35 +78,35 @@ struct ContainerStatus {
     #[serde(default)]
     restart_count: u32,
     #[serde(default)]
-    state: State,
+    state: RawContainerState,
     #[serde(default)]
-    last_state: State,
+    last_state: RawContainerState,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct State {
-    waiting: Option<Waiting>,
-    running: Option<Running>,
-    terminated: Option<Terminated>,
+struct RawContainerState {
+    waiting: Option<WaitingState>,
+    running: Option<RunningState>,
+    terminated: Option<TerminatedState>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Waiting {
+struct WaitingState {
     reason: String,
     message: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Running {
+struct RunningState {
     started_at: Option<Timestamp>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Terminated {
+struct TerminatedState {
     #[serde(default)]
     exit_code: i32,
     signal: Option<i32>,
@@ -112,8 +116,8 @@ struct Terminated {
     finished_at: Option<Timestamp>,
 }
 
-impl Terminated {
-    fn into_model(self) -> model::ContainerEnd {
+impl TerminatedState {
+    fn into_model(self) -> model::ContainerTermination {
         let Self {
             exit_code,
             signal,
@@ -122,17 +126,17 @@ impl Terminated {
             finished_at,
         } = self;
         let signal = signal.filter(|signal| *signal != 0);
-        model::ContainerEnd {
+        model::ContainerTermination {
             exit_code,
             signal,
             reason,
-            started: started_at,
-            at: finished_at,
+            started_at,
+            finished_at,
         }
     }
 }
 
-impl State {
+impl RawContainerState {
     fn into_model(self) -> model::ContainerState {
         match self {
             Self {
@@ -146,7 +150,7 @@ impl State {
                 ..
             } => model::ContainerState::Terminated(end.into_model()),
             Self {
-                waiting: Some(Waiting { reason, message }),
+                waiting: Some(WaitingState { reason, message }),
                 ..
             } => model::ContainerState::Waiting { reason, message },
             Self { .. } => model::ContainerState::Unreported,
@@ -154,8 +158,8 @@ impl State {
     }
 }
 
-/// The API server treats a negative period as 1.
-fn seconds(given: i64) -> Option<u32> {
+/// Converts a grace period in seconds. The API server treats a negative period as 1.
+fn grace_period_seconds(given: i64) -> Option<u32> {
     if given < 0 {
         Some(1)
     } else {
@@ -163,54 +167,64 @@ fn seconds(given: i64) -> Option<u32> {
     }
 }
 
-impl Pod {
-    /// `None`: it has no creation time, which every real object has.
+impl RawPod {
+    /// Converts to the model type, with its namespace. `None` if the pod has no creation time,
+    /// which every real object has.
     pub(in crate::api) fn into_model(self) -> Option<(String, OwnedPod)> {
         let Self {
             mut metadata,
             spec,
             status,
         } = self;
+
         let condition = |kind: &str| {
             status
                 .conditions
                 .iter()
                 .find(|condition| condition.r#type == kind)
         };
-        let ready = condition("Ready").is_some_and(|ready| ready.status == "True");
-        let unscheduled = condition("PodScheduled")
+        let is_ready = condition("Ready").is_some_and(|ready| ready.status == "True");
+        let unscheduled_reason = condition("PodScheduled")
             .filter(|scheduled| scheduled.status == "False")
-            .map(Condition::words);
+            .map(RawCondition::description);
         let claims = spec
             .volumes
             .into_iter()
             .filter_map(|volume| volume.persistent_volume_claim)
             .map(|claim| claim.claim_name);
-        let controller = metadata.take_controller().map(|owner| owner.uid);
-        let words = [status.reason.as_str(), status.message.as_str()];
-        let reason = words
+        let controller_uid = metadata.take_controller().map(|owner| owner.uid);
+        let reason_parts = [status.reason.as_str(), status.message.as_str()];
+        let reason = reason_parts
             .into_iter()
             .filter(|text| !text.is_empty())
             .collect::<Vec<_>>()
             .join(": ");
+
         let pod = model::Pod {
             name: metadata.name,
             uid: metadata.uid,
-            created: metadata.creation_timestamp?,
-            deletion: metadata.deletion_timestamp,
-            parked: metadata.finalizers.iter().any(|name| name == model::PARKED),
-            deletion_grace: metadata.deletion_grace_period_seconds.and_then(seconds),
-            grace: spec.termination_grace_period_seconds.and_then(seconds),
+            created_at: metadata.creation_timestamp?,
+            deletion_timestamp: metadata.deletion_timestamp,
+            has_parked_finalizer: metadata
+                .finalizers
+                .iter()
+                .any(|name| name == model::PARKED_FINALIZER),
+            deletion_grace_seconds: metadata
+                .deletion_grace_period_seconds
+                .and_then(grace_period_seconds),
+            termination_grace_seconds: spec
+                .termination_grace_period_seconds
+                .and_then(grace_period_seconds),
             node: spec.node_name.filter(|name| !name.is_empty()),
             ip: status.pod_ip.filter(|ip| !ip.is_empty()),
             phase: status.phase,
-            ready,
-            unscheduled,
-            reason: Some(reason).filter(|reason| !reason.is_empty()),
-            role: metadata
+            is_ready,
+            unscheduled_reason,
+            status_reason: Some(reason).filter(|reason| !reason.is_empty()),
+            role_label: metadata
                 .labels
                 .iter()
-                .find_map(|(key, value)| model::RoleLabel::read(key, value)),
+                .find_map(|(key, value)| model::RoleLabel::from_label(key, value)),
             revision: metadata.labels.get(REVISION_LABEL).cloned(),
             labels: metadata
                 .labels
@@ -218,16 +232,26 @@ impl Pod {
                 .filter(|(key, _)| !CONTROLLER_LABELS.contains(&key.as_str()))
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect(),
-            containers: containers(spec.containers, status.container_statuses),
-            init_containers: containers(spec.init_containers, status.init_container_statuses),
-            claims: claims.collect(),
+            containers: join_container_statuses(spec.containers, status.container_statuses),
+            init_containers: join_container_statuses(
+                spec.init_containers,
+                status.init_container_statuses,
+            ),
+            claim_names: claims.collect(),
         };
-        Some((metadata.namespace, OwnedPod { controller, pod }))
+        Some((
+            metadata.namespace,
+            OwnedPod {
+                controller_uid,
+                pod,
+            },
+        ))
     }
 }
 
-/// In the order of the spec. If a container has no status, its node has not reported it.
-fn containers(
+/// Joins container specs with their statuses, in the order of the spec. A container has no status
+/// until its node has reported it.
+fn join_container_statuses(
     specs: Vec<ContainerSpec>,
     mut statuses: Vec<ContainerStatus>,
 ) -> Vec<model::Container> {
@@ -242,21 +266,24 @@ fn containers(
                 name,
                 image,
                 image_id: status.image_id,
-                ready: status.ready,
-                started: status.started,
-                restarts: status.restart_count,
+                is_ready: status.ready,
+                has_started: status.started,
+                restart_count: status.restart_count,
                 state: status.state.into_model(),
-                last_end: status.last_state.terminated.map(Terminated::into_model),
+                last_termination: status
+                    .last_state
+                    .terminated
+                    .map(TerminatedState::into_model),
             },
             None => model::Container {
                 name,
                 image,
                 image_id: String::new(),
-                ready: false,
-                started: None,
-                restarts: 0,
+                is_ready: false,
+                has_started: None,
+                restart_count: 0,
                 state: model::ContainerState::Unreported,
-                last_end: None,
+                last_termination: None,
             },
         }
     };

@@ -1,7 +1,7 @@
-//! A client that runs in a pod and receives one statement after the other.
+//! A `mariadb` client that runs in a pod and receives one statement after the other.
 //!
-//! Statements go to stdin, never to argv (safety G5). After each one, the program sends a query of its own: its result marks the end of
-//! the statement's results, and contains its status.
+//! Statements go to stdin, never to argv (safety G5). Each one is followed by a status query: its
+//! result marks the end of the statement's results, and contains the status of the session.
 
 mod pipeline;
 
@@ -10,40 +10,41 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
-use crate::api::channel::duplex::Duplex;
-use crate::api::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
+use crate::api::channel::duplex::DuplexChannel;
+use crate::api::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
 use crate::api::{Api, PodRef, script};
-use crate::model::fact::{Obstacle, Why};
+use crate::model::fact::{SqlObstacle, Why};
 use crate::model::sql::Quoting;
-use crate::model::sql::split::{CLIENT_DELIMITER, for_client_bytes};
+use crate::model::sql::split::{CLIENT_DELIMITER, escape_delimiter_word_in_bytes};
 
 use self::pipeline::Pipeline;
-use super::obstacle;
-use super::xml::{Value, XmlItem, XmlReader};
+use super::why_client_failed;
+use super::xml::{SqlValue, XmlItem, XmlReader};
 
-/// The name of the first column of the program's own query.
-const MARK: &str = "@@kubectl-mariadb@@";
+/// The name of the first column of the status query, by which its result is recognised.
+const STATUS_COLUMN: &str = "@@kubectl-mariadb@@";
 
-const QUESTION: &str = "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@`, @@warning_count, @@error_count, @@sql_mode, DATABASE(), \
+const STATUS_QUERY: &str = "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@`, @@warning_count, @@error_count, @@sql_mode, DATABASE(), \
                         CONNECTION_ID(), VERSION(), @@read_only";
 
-/// A statement without a table does not clear the warnings of the one before; this one does.
-const CLEAR: &str = "DO (SELECT COUNT(*) FROM information_schema.ENGINES)";
+/// A statement that clears the warnings of the previous one, which only statements that use a table
+/// do.
+const CLEAR_WARNINGS_SQL: &str = "DO (SELECT COUNT(*) FROM information_schema.ENGINES)";
 
-/// The rest of stderr is discarded.
-const MAX_STDERR: usize = 64 << 10;
+/// How much of the end of the client's stderr is kept.
+const MAX_STDERR_BYTES: usize = 64 << 10;
 
-/// The account and the database.
+/// The account and the default database of a session.
 #[derive(Clone, Default)]
-pub struct Login {
-    /// Another account than that of the container.
+pub struct SqlLogin {
+    /// The account to use instead of the container's own.
     pub user: Option<String>,
     /// A password that the user gave, instead of the one in the container.
     pub password: Option<String>,
     pub database: Option<String>,
 }
 
-impl fmt::Debug for Login {
+impl fmt::Debug for SqlLogin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login")
             .field("user", &self.user)
@@ -57,26 +58,26 @@ impl fmt::Debug for Login {
 pub enum StatementOutput {
     /// Column names, before the first row of a result set.
     Columns(Vec<String>),
-    Row(Vec<Value>),
+    Row(Vec<SqlValue>),
     EndOfSet,
     /// The statement has ended, with or without an error.
-    Done(Done),
+    Done(StatementOutcome),
 }
 
-/// The result of a statement.
+/// How a statement ended: its affected rows, warnings and error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Done {
-    /// `ROW_COUNT()`. `None`: after SELECT, SHOW and errors, where it has no meaning.
+pub struct StatementOutcome {
+    /// The value of `ROW_COUNT()`; `None` after SELECT, SHOW and errors, where it has no meaning.
     pub rows_affected: Option<u64>,
-    pub warnings: Vec<Warning>,
-    pub error: Option<Warning>,
-    pub now: SessionStatus,
+    pub warnings: Vec<SqlDiagnostic>,
+    pub error: Option<SqlDiagnostic>,
+    pub session_status: SessionStatus,
 }
 
 /// A row of `SHOW WARNINGS`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Warning {
-    /// `Note`, `Warning`, `Error`.
+pub struct SqlDiagnostic {
+    /// The severity: `Note`, `Warning` or `Error`.
     pub level: String,
     pub code: u32,
     pub message: String,
@@ -87,26 +88,26 @@ pub struct Warning {
 pub struct SessionStatus {
     pub quoting: Quoting,
     pub database: Option<String>,
-    pub connection: u64,
+    pub connection_id: u64,
     pub version: String,
-    pub read_only: bool,
+    pub is_server_read_only: bool,
 }
 
 /// An open session. Dropping it closes its connection to the server as soon as no statement runs.
-pub struct Session {
-    duplex: Duplex,
+pub struct ClientSession {
+    duplex: DuplexChannel,
     reader: XmlReader,
     stderr: Vec<u8>,
-    state: ResultState,
-    warned: bool,
-    /// The end of a statement was not read yet.
-    running: bool,
-    /// The status from the program's own query, once it is read.
-    done: Option<Done>,
-    login: Login,
+    state: ResultSource,
+    has_uncleared_warnings: bool,
+    /// Whether the end of the last statement has not been read yet.
+    is_statement_running: bool,
+    /// The outcome of the current statement, once the status query has returned it.
+    outcome: Option<StatementOutcome>,
+    login: SqlLogin,
     /// The number of lines that the client has been sent.
-    lines: u64,
-    /// `Some`: statements are sent before earlier ones have ended.
+    lines_sent: u64,
+    /// Set if statements are sent before earlier ones have ended.
     pipeline: Option<Pipeline>,
 }
 
@@ -119,21 +120,22 @@ enum OnError {
 
 /// Which statement the current result set belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ResultState {
+enum ResultSource {
     Statement,
-    Question,
+    StatusQuery,
     Warnings,
 }
 
-impl Session {
-    /// Starts a client in the container, and connects. `read_only`: for every transaction of the session (safety G4).
+impl ClientSession {
+    /// Starts a client in the container, and connects. With `read_only`, every transaction of the
+    /// session is read-only (safety G4).
     ///
     /// # Errors
     /// The exec is refused, the login fails, or there is no response within `limit`.
     pub async fn open(
         api: &Api,
         pod: &PodRef,
-        login: &Login,
+        login: &SqlLogin,
         read_only: bool,
         limit: Duration,
     ) -> Result<(Self, SessionStatus), Why> {
@@ -143,98 +145,107 @@ impl Session {
     async fn start(
         api: &Api,
         pod: &PodRef,
-        login: &Login,
+        login: &SqlLogin,
         read_only: bool,
         on_error: OnError,
         limit: Duration,
     ) -> Result<(Self, SessionStatus), Why> {
-        api.fresh_credential().await;
+        api.refresh_credential().await;
         let opening = async {
-            let channel = ExecChannel::open(api, pod, &script::LOADER)
+            let channel = ExecChannel::open(api, pod, &script::SCRIPT_LOADER_ARGV)
                 .await
-                .map_err(|refused| refused.why)?;
+                .map_err(|error| error.why)?;
             let mut session = Self {
-                duplex: Duplex::new(channel),
+                duplex: DuplexChannel::new(channel),
                 reader: XmlReader::default(),
                 stderr: Vec::new(),
-                state: ResultState::Statement,
-                warned: false,
-                running: false,
-                done: None,
+                state: ResultSource::Statement,
+                has_uncleared_warnings: false,
+                is_statement_running: false,
+                outcome: None,
                 login: login.clone(),
-                lines: 0,
+                lines_sent: 0,
                 pipeline: None,
             };
-            session.duplex.send(text(login, on_error).as_bytes());
+
+            session
+                .duplex
+                .queue_stdin(client_script(login, on_error).as_bytes());
             if read_only {
-                session.send("SET SESSION autocommit = 1");
-                session.send("SET SESSION TRANSACTION READ ONLY");
+                session.send_statement("SET SESSION autocommit = 1");
+                session.send_statement("SET SESSION TRANSACTION READ ONLY");
             }
-            session.send(QUESTION);
+            session.send_statement(STATUS_QUERY);
+
             loop {
-                match session.next().await? {
-                    StatementOutput::Done(Done {
+                match session.next_output().await? {
+                    StatementOutput::Done(StatementOutcome {
                         error: Some(error), ..
                     }) => {
                         return Err(Why::Failed(format!("the server reports {error}")));
                     }
-                    StatementOutput::Done(done) => return Ok((session, done.now)),
+                    StatementOutput::Done(outcome) => return Ok((session, outcome.session_status)),
                     _ => {}
                 }
             }
         };
+
         timeout(limit, opening)
             .await
             .map_err(|_| Why::TimedOut(limit))?
     }
 
-    /// Sends a statement. [`Self::next`] returns its results up to [`StatementOutput::Done`]; then the next one may be sent.
-    pub fn run(&mut self, statement: impl AsRef<[u8]>, quoting: Quoting) {
-        if std::mem::take(&mut self.warned) {
-            self.send(CLEAR);
+    /// Sends a statement. [`Self::next_output`] returns its results up to
+    /// [`StatementOutput::Done`]; then the next one may be sent.
+    pub fn start_statement(&mut self, statement: impl AsRef<[u8]>, quoting: Quoting) {
+        if std::mem::take(&mut self.has_uncleared_warnings) {
+            self.send_statement(CLEAR_WARNINGS_SQL);
         }
-        self.running = true;
-        self.send(for_client_bytes(statement.as_ref(), quoting));
-        self.send(QUESTION);
+        self.is_statement_running = true;
+        self.send_statement(escape_delimiter_word_in_bytes(statement.as_ref(), quoting));
+        self.send_statement(STATUS_QUERY);
     }
 
-    /// The next part of the results. Cancelling the call loses nothing.
+    /// Waits for the next part of the results. Cancelling the call loses nothing.
     ///
     /// # Errors
-    /// Why the session has ended. It is unknown whether the statement was completed.
-    pub async fn next(&mut self) -> Result<StatementOutput, Why> {
+    /// The session has ended. It is unknown whether the statement was completed.
+    pub async fn next_output(&mut self) -> Result<StatementOutput, Why> {
         loop {
             let output = match &mut self.pipeline {
-                Some(pipeline) => pipeline.read(&mut self.reader, &self.stderr),
-                None => self.read()?,
+                Some(pipeline) => pipeline.next_output(&mut self.reader, &self.stderr),
+                None => self.parse_buffered_output()?,
             };
             if let Some(output) = output {
                 return Ok(output);
             }
-            match self.duplex.next().await {
-                Ok(Arrival::Stdout(bytes)) => self.reader.push(&bytes),
-                Ok(Arrival::Stderr(bytes)) => self.complaint(&bytes)?,
-                Ok(Arrival::Ended(ChannelEnd::Exited(code))) => return Err(self.ended(code)),
-                Ok(Arrival::Ended(ChannelEnd::Error { words, .. })) => {
-                    return Err(why_from_words(words));
+
+            match self.duplex.next_message().await {
+                Ok(ExecMessage::Stdout(bytes)) => self.reader.push(&bytes),
+                Ok(ExecMessage::Stderr(bytes)) => self.handle_stderr(&bytes)?,
+                Ok(ExecMessage::Ended(ExecFinalStatus::Exited(code))) => {
+                    return Err(self.why_client_exited(code));
                 }
-                Err(how) => return Err(Why::Failed(how)),
+                Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
+                    return Err(why_from_exec_message(message));
+                }
+                Err(reason) => return Err(Why::Failed(reason)),
             }
         }
     }
 
     /// Whether the end of the last statement was read, so that another one may be sent.
     #[must_use]
-    pub const fn in_step(&self) -> bool {
-        !self.running
+    pub const fn is_idle(&self) -> bool {
+        !self.is_statement_running
     }
 
     /// Ends the input: the client exits when it has processed everything.
-    pub fn end(&mut self) {
-        self.duplex.end_stdin();
+    pub fn close(&mut self) {
+        self.duplex.close_stdin();
     }
 
-    fn send(&mut self, statement: impl AsRef<[u8]>) {
+    fn send_statement(&mut self, statement: impl AsRef<[u8]>) {
         let input = [
             statement.as_ref(),
             b"\n",
@@ -242,77 +253,84 @@ impl Session {
             b"\n",
         ]
         .concat();
-        self.lines += memchr::memchr_iter(b'\n', &input).count() as u64;
-        self.duplex.send(&input);
+        self.lines_sent += memchr::memchr_iter(b'\n', &input).count() as u64;
+        self.duplex.queue_stdin(&input);
     }
 
-    fn read(&mut self) -> Result<Option<StatementOutput>, Why> {
+    fn parse_buffered_output(&mut self) -> Result<Option<StatementOutput>, Why> {
         loop {
-            let Some(item) = self.reader.take() else {
+            let Some(item) = self.reader.next_item() else {
                 return Ok(None);
             };
             match (self.state, item) {
-                (ResultState::Statement, XmlItem::Columns(columns))
-                    if columns.first().is_some_and(|name| name == MARK) =>
+                (ResultSource::Statement, XmlItem::Columns(columns))
+                    if columns.first().is_some_and(|name| name == STATUS_COLUMN) =>
                 {
-                    self.state = ResultState::Question;
+                    self.state = ResultSource::StatusQuery;
                 }
-                (ResultState::Statement, XmlItem::Columns(columns)) => {
+                (ResultSource::Statement, XmlItem::Columns(columns)) => {
                     return Ok(Some(StatementOutput::Columns(columns)));
                 }
-                (ResultState::Statement, XmlItem::Row(row)) => {
+                (ResultSource::Statement, XmlItem::Row(row)) => {
                     return Ok(Some(StatementOutput::Row(row)));
                 }
-                (ResultState::Statement, XmlItem::EndOfSet) => {
+                (ResultSource::Statement, XmlItem::EndOfSet) => {
                     return Ok(Some(StatementOutput::EndOfSet));
                 }
-                (ResultState::Question, XmlItem::Row(row)) => self.done = Some(answer(&row)?),
-                (ResultState::Question, XmlItem::EndOfSet) => {
-                    let warned = self
-                        .done
-                        .as_ref()
-                        .is_some_and(|done| done.error.is_some() || !done.warnings.is_empty());
-                    if !warned {
-                        return self.over().map(Some);
+                (ResultSource::StatusQuery, XmlItem::Row(row)) => {
+                    self.outcome = Some(parse_status_row(&row)?);
+                }
+                (ResultSource::StatusQuery, XmlItem::EndOfSet) => {
+                    let has_warnings = self.outcome.as_ref().is_some_and(|outcome| {
+                        outcome.error.is_some() || !outcome.warnings.is_empty()
+                    });
+                    if !has_warnings {
+                        return self.finish_statement().map(Some);
                     }
-                    self.warned = true;
-                    self.state = ResultState::Warnings;
-                    self.send("SHOW WARNINGS");
-                    if let Some(done) = &mut self.done {
-                        done.warnings.clear();
+                    self.has_uncleared_warnings = true;
+                    self.state = ResultSource::Warnings;
+                    self.send_statement("SHOW WARNINGS");
+                    if let Some(outcome) = &mut self.outcome {
+                        outcome.warnings.clear();
                     }
                 }
-                (ResultState::Warnings, XmlItem::Row(row)) => {
-                    if let Some(done) = &mut self.done {
-                        take_warning(done, warning(row));
+                (ResultSource::Warnings, XmlItem::Row(row)) => {
+                    if let Some(outcome) = &mut self.outcome {
+                        record_diagnostic(outcome, parse_diagnostic(row));
                     }
                 }
-                (ResultState::Warnings, XmlItem::EndOfSet) => return self.over().map(Some),
-                (ResultState::Question | ResultState::Warnings, XmlItem::Columns(_)) => {}
+                (ResultSource::Warnings, XmlItem::EndOfSet) => {
+                    return self.finish_statement().map(Some);
+                }
+                (ResultSource::StatusQuery | ResultSource::Warnings, XmlItem::Columns(_)) => {}
             }
         }
     }
 
-    fn over(&mut self) -> Result<StatementOutput, Why> {
-        self.state = ResultState::Statement;
-        self.running = false;
+    fn finish_statement(&mut self) -> Result<StatementOutput, Why> {
+        self.state = ResultSource::Statement;
+        self.is_statement_running = false;
         self.stderr.clear();
-        self.done
+        self.outcome
             .take()
             .map(StatementOutput::Done)
-            .ok_or_else(|| strange(&[]))
+            .ok_or_else(|| why_invalid_status_row(&[]))
     }
 
-    /// Reads stderr of the client. Errors of statements are also returned as warnings; errors that end the session are not.
-    fn complaint(&mut self, bytes: &[u8]) -> Result<(), Why> {
+    /// Collects the client's stderr, and fails if it reports a lost connection. Other errors are
+    /// ignored here, because `SHOW WARNINGS` returns them, too.
+    fn handle_stderr(&mut self, bytes: &[u8]) -> Result<(), Why> {
         self.stderr.extend_from_slice(bytes);
-        let excess = self.stderr.len().saturating_sub(MAX_STDERR);
+        let excess = self.stderr.len().saturating_sub(MAX_STDERR_BYTES);
         self.stderr.drain(..excess);
-        let said = String::from_utf8_lossy(&self.stderr);
-        // Server has gone away, connection lost, killed by an administrator or for idleness, server shutdown.
-        let lost = ["2006", "2013", "2055", "1927", "4031", "1053"];
-        let line = said.lines().find(|line| {
-            lost.iter()
+
+        let stderr = String::from_utf8_lossy(&self.stderr);
+        // Server has gone away, connection lost, killed by an administrator or for idleness, server
+        // shutdown.
+        let disconnect_codes = ["2006", "2013", "2055", "1927", "4031", "1053"];
+        let line = stderr.lines().find(|line| {
+            disconnect_codes
+                .iter()
                 .any(|code| line.starts_with(&format!("ERROR {code} ")))
         });
         match line {
@@ -323,23 +341,24 @@ impl Session {
         }
     }
 
-    fn ended(&self, code: i32) -> Why {
-        let said = String::from_utf8_lossy(&self.stderr);
-        if code == 127 && said.trim() == "noclient" {
-            return super::no_client();
+    fn why_client_exited(&self, code: i32) -> Why {
+        let stderr = String::from_utf8_lossy(&self.stderr);
+        if code == 127 && stderr.trim() == "noclient" {
+            return super::why_no_client();
         }
-        match obstacle(Some(code), &said) {
+
+        match why_client_failed(Some(code), &stderr) {
             Why::NoSql {
-                obstacle: Obstacle::WrongPassword | Obstacle::NoPassword,
+                obstacle: SqlObstacle::WrongPassword | SqlObstacle::NoPassword,
                 ..
             } if self.login.password.is_some() => {
-                let line = said
+                let line = stderr
                     .lines()
                     .find(|line| line.starts_with("ERROR "))
                     .unwrap_or_default()
                     .to_owned();
                 Why::NoSql {
-                    obstacle: Obstacle::WrongPassword,
+                    obstacle: SqlObstacle::WrongPassword,
                     message: format!("the server refuses the account or its password ({line})"),
                 }
             }
@@ -348,83 +367,86 @@ impl Session {
     }
 }
 
-/// Kills the statement of the connection `id`, and waits until it is not in the process list any more.
+/// Kills the statement of the connection `id`, and waits until it is not in the process list any
+/// more.
 ///
 /// # Errors
 /// The request failed, or the statement still runs after `limit`.
 pub async fn kill_query(
     api: &Api,
     pod: &PodRef,
-    login: &Login,
+    login: &SqlLogin,
     id: u64,
     limit: Duration,
 ) -> Result<(), Why> {
-    kill(api, pod, login, "QUERY", id, limit).await
+    kill_and_wait(api, pod, login, "QUERY", id, limit).await
 }
 
-/// The same, and ends the connection, so that no statement that is on its way runs any more.
-///
-/// # Errors
-/// As [`kill_query`].
+/// Like [`kill_query`], but also closes the connection, so that statements that are still on their
+/// way do not run.
 pub async fn kill_connection(
     api: &Api,
     pod: &PodRef,
-    login: &Login,
+    login: &SqlLogin,
     id: u64,
     limit: Duration,
 ) -> Result<(), Why> {
-    kill(api, pod, login, "CONNECTION", id, limit).await
+    kill_and_wait(api, pod, login, "CONNECTION", id, limit).await
 }
 
-async fn kill(
+async fn kill_and_wait(
     api: &Api,
     pod: &PodRef,
-    login: &Login,
-    what: &str,
+    login: &SqlLogin,
+    kill_scope: &str,
     id: u64,
     limit: Duration,
 ) -> Result<(), Why> {
-    let until = Instant::now() + limit;
-    let login = Login {
+    let deadline = Instant::now() + limit;
+    let login = SqlLogin {
         database: None,
         ..login.clone()
     };
-    let (mut session, standing) = Session::open(api, pod, &login, true, limit).await?;
-    let kill = format!("KILL {what} {id}");
-    let running = format!(
+    let (mut session, status) = ClientSession::open(api, pod, &login, true, limit).await?;
+
+    let kill_statement = format!("KILL {kill_scope} {id}");
+    let running_query = format!(
         "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND COMMAND <> 'Sleep'"
     );
-    let mut statement = kill.as_str();
+    let mut statement = kill_statement.as_str();
+
     loop {
-        session.run(statement, standing.quoting);
-        let mut runs = false;
-        let asked = async {
+        session.start_statement(statement, status.quoting);
+        let mut is_running = false;
+        let response = async {
             loop {
-                match session.next().await? {
-                    StatementOutput::Row(_) => runs = true,
-                    StatementOutput::Done(done) => return Ok::<Done, Why>(done),
+                match session.next_output().await? {
+                    StatementOutput::Row(_) => is_running = true,
+                    StatementOutput::Done(outcome) => return Ok::<StatementOutcome, Why>(outcome),
                     _ => {}
                 }
             }
         };
-        let left = until.saturating_duration_since(Instant::now());
-        let done = timeout(left, asked)
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let outcome = timeout(remaining, response)
             .await
             .map_err(|_| Why::TimedOut(limit))??;
-        match done.error {
+
+        match outcome.error {
             // 1094: there is no such connection, so its statement has ended, too.
             Some(error) if error.code == 1094 => return Ok(()),
             Some(error) => return Err(Why::Failed(format!("the server reports {error}"))),
-            None if statement == kill => statement = &running,
-            None if !runs => return Ok(()),
-            None if Instant::now() >= until => return Err(Why::TimedOut(limit)),
+            None if statement == kill_statement => statement = &running_query,
+            None if !is_running => return Ok(()),
+            None if Instant::now() >= deadline => return Err(Why::TimedOut(limit)),
             None => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }
 }
 
-/// The text for the stdin of the loader, up to the first statement.
-fn text(login: &Login, on_error: OnError) -> String {
+/// The script that starts the client, as input for the script loader. Statements follow it on
+/// stdin.
+fn client_script(login: &SqlLogin, on_error: OnError) -> String {
     let on_error = match on_error {
         OnError::Continue => "--force",
         OnError::Exit => "--skip-force --loose-skip-print-query-on-error",
@@ -436,76 +458,85 @@ fn text(login: &Login, on_error: OnError) -> String {
         ("delimiter", CLIENT_DELIMITER),
         ("on_error", on_error),
     ];
-    let mut text = script::assignments(&settings);
-    script::append(&mut text, script::CLIENT);
-    script::append(&mut text, include_str!("shell.sh"));
+
+    let mut text = script::shell_assignments(&settings);
+    script::append_minified(&mut text, script::CLIENT_SHELL_FUNCTIONS);
+    script::append_minified(&mut text, include_str!("shell.sh"));
     text.push_str("--go\n");
     text
 }
 
-/// Reads the result of the program's own query. It contains the number of warnings; they are read afterwards.
+/// Parses the result of the status query. It only shows whether there are warnings or an error, so
+/// these are placeholders until `SHOW WARNINGS` has been read.
 ///
 /// # Errors
-/// The result is incomplete. Then it is unknown whether the statement failed, on which connection it ran, and whether the server is
-/// writable.
-fn answer(row: &[Value]) -> Result<Done, Why> {
+/// The result is incomplete. Then it is unknown whether the statement failed, on which connection
+/// it ran, and whether the server is writable.
+fn parse_status_row(row: &[SqlValue]) -> Result<StatementOutcome, Why> {
     let text = |at: usize| {
         row.get(at)
             .and_then(Option::as_deref)
-            .ok_or_else(|| strange(row))
+            .ok_or_else(|| why_invalid_status_row(row))
     };
-    let number = |at: usize| text(at)?.parse::<u64>().map_err(|_| strange(row));
-    let (warned, failed) = (number(1)? > 0, number(2)? > 0);
-    Ok(Done {
+    let number = |at: usize| {
+        text(at)?
+            .parse::<u64>()
+            .map_err(|_| why_invalid_status_row(row))
+    };
+    let has_warnings = number(1)? > 0;
+    let has_error = number(2)? > 0;
+
+    Ok(StatementOutcome {
         // -1: a statement of this kind affects no rows.
         rows_affected: text(0)?.parse().ok(),
-        warnings: if warned {
-            vec![Warning::default()]
+        warnings: if has_warnings {
+            vec![SqlDiagnostic::default()]
         } else {
             Vec::new()
         },
-        error: failed.then(Warning::default),
-        now: SessionStatus {
-            quoting: Quoting::of(text(3)?),
+        error: has_error.then(SqlDiagnostic::default),
+        session_status: SessionStatus {
+            quoting: Quoting::from_sql_mode(text(3)?),
             database: row.get(4).cloned().flatten(),
-            connection: number(5)?,
+            connection_id: number(5)?,
             version: text(6)?.to_owned(),
-            read_only: !matches!(text(7)?, "0" | "OFF"),
+            is_server_read_only: !matches!(text(7)?, "0" | "OFF"),
         },
     })
 }
 
-/// The result of the program's own query is incomplete.
-fn strange(row: &[Value]) -> Why {
+/// The error for an incomplete result of the status query.
+fn why_invalid_status_row(row: &[SqlValue]) -> Why {
     Why::Failed(format!(
         "the status of the last statement cannot be parsed ({row:?}); whether it took effect is not known"
     ))
 }
 
-fn warning(row: Vec<Value>) -> Warning {
+fn parse_diagnostic(row: Vec<SqlValue>) -> SqlDiagnostic {
     let mut row = row.into_iter();
     let mut text = || row.next().flatten().unwrap_or_default();
-    Warning {
+    SqlDiagnostic {
         level: text(),
         code: text().parse().unwrap_or_default(),
         message: text(),
     }
 }
 
-/// The last error is the one that ended the statement.
-fn take_warning(done: &mut Done, warning: Warning) {
-    if warning.level == "Error" && done.error.is_some() {
-        let before = done
+/// Adds a row of `SHOW WARNINGS` to the outcome. The last error is the one that ended the
+/// statement; earlier ones count as warnings.
+fn record_diagnostic(outcome: &mut StatementOutcome, warning: SqlDiagnostic) {
+    if warning.level == "Error" && outcome.error.is_some() {
+        let earlier_error = outcome
             .error
             .replace(warning)
             .filter(|error| !error.message.is_empty());
-        done.warnings.extend(before);
+        outcome.warnings.extend(earlier_error);
     } else {
-        done.warnings.push(warning);
+        outcome.warnings.push(warning);
     }
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for SqlDiagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.code == 0 {
             f.write_str("an error it does not name")
@@ -522,95 +553,4 @@ impl fmt::Display for Warning {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_password_is_in_no_debug_text_and_the_script_ends_once() {
-        let login = Login {
-            user: Some("eve".into()),
-            password: Some("hush'\n".into()),
-            database: Some("a b".into()),
-        };
-        assert!(!format!("{login:?}").contains("hush"));
-        let text = text(&login, OnError::Continue);
-        assert!(
-            text.starts_with("given_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"),
-            "{text}"
-        );
-        assert_eq!(text.lines().filter(|line| *line == "--go").count(), 1);
-        assert!(!text.lines().any(|line| line.starts_with('#')));
-    }
-
-    #[test]
-    fn the_result_of_the_programs_own_query_is_read() {
-        let row = [
-            "3",
-            "1",
-            "0",
-            "ANSI_QUOTES",
-            "shop",
-            "41",
-            "11.8.6-MariaDB",
-            "1",
-        ]
-        .map(|text| Some(text.to_owned()));
-        let done = answer(&row).unwrap();
-        assert_eq!(
-            (
-                done.rows_affected,
-                done.warnings.len(),
-                done.error.is_some()
-            ),
-            (Some(3), 1, false)
-        );
-        assert!(done.now.quoting.ansi_quotes && done.now.read_only);
-        assert_eq!(
-            (done.now.connection, done.now.database.as_deref()),
-            (41, Some("shop"))
-        );
-        let failed = ["-1", "1", "1", "", "shop", "41", "11.8.6-MariaDB", "OFF"]
-            .map(|text| Some(text.to_owned()));
-        let done = answer(&failed).unwrap();
-        assert_eq!(
-            (done.rows_affected, done.error.is_some(), done.now.read_only),
-            (None, true, false)
-        );
-    }
-
-    #[test]
-    fn an_incomplete_result_is_no_success() {
-        let whole = ["0", "0", "0", "", "shop", "41", "11.8.6-MariaDB", "0"]
-            .map(|text| Some(text.to_owned()));
-        for lost in [0, 1, 2, 3, 5, 6, 7] {
-            let mut row = whole.clone();
-            row[lost] = None;
-            assert!(answer(&row).is_err(), "without column {lost}");
-            assert!(
-                answer(&whole[..lost]).is_err(),
-                "truncated before column {lost}"
-            );
-        }
-        let mut nowhere = whole;
-        nowhere[4] = None;
-        assert_eq!(answer(&nowhere).unwrap().now.database, None);
-    }
-
-    #[test]
-    fn the_last_error_is_the_one() {
-        let row = ["-1", "2", "2", "", "shop", "41", "11.8.6-MariaDB", "0"]
-            .map(|text| Some(text.to_owned()));
-        let mut done = answer(&row).unwrap();
-        done.warnings.clear();
-        let line = |level: &str, code| Warning {
-            level: level.into(),
-            code,
-            message: "x".into(),
-        };
-        for warning in [line("Warning", 1), line("Error", 2), line("Error", 3)] {
-            take_warning(&mut done, warning);
-        }
-        assert_eq!(done.error, Some(line("Error", 3)));
-        assert_eq!(done.warnings, [line("Warning", 1), line("Error", 2)]);
-    }
-}
+mod tests;

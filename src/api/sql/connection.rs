@@ -2,98 +2,102 @@
 
 use std::time::Duration;
 
-use super::Row;
-use super::client::{Login, Session, StatementOutput, Warning};
-use super::xml::Value;
-use crate::api::writes::Denied;
+use super::NamedRow;
+use super::client::{ClientSession, SqlDiagnostic, SqlLogin, StatementOutput};
+use super::xml::SqlValue;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::sql::Quoting;
 
-/// The time limit for a connection.
-const OPENING: Duration = Duration::from_secs(20);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// With the default `sql_mode`, `\` escapes characters in strings. [`literal`](crate::model::sql::literal) relies on that.
-pub const PLAIN: &str = "SET SESSION sql_mode = ''";
+/// Resets `sql_mode`, so that `\` escapes characters in strings. The quoting of SQL literals relies
+/// on that.
+pub const RESET_SQL_MODE: &str = "SET SESSION sql_mode = ''";
 
-/// Another client holds a lock for longer than the time limit (`ER_LOCK_WAIT_TIMEOUT`): the beginning of [`Denied::Refused`].
-pub const LOCKED: &str = "1205 ";
+/// How the message of [`ChangeFailure::Rejected`] starts if another client held a lock for too long
+/// (`ER_LOCK_WAIT_TIMEOUT`).
+pub const LOCK_WAIT_TIMEOUT_PREFIX: &str = "1205 ";
 
-/// A connection of the root account, or of the one that the container has.
-pub struct Connection {
-    session: Session,
+/// An SQL connection to the server of a pod, as root or as the account that the container provides.
+pub struct SqlConnection {
+    session: ClientSession,
     quoting: Quoting,
 }
 
-impl Connection {
-    /// For changes.
-    ///
-    /// # Errors
-    /// [`Denied::Lost`]: there is no connection.
-    pub async fn open(api: &Api, pod: &PodRef) -> Result<Self, Denied> {
-        Self::begin(api, pod, false).await
+impl SqlConnection {
+    /// Opens a connection that may make changes. Fails with [`ChangeFailure::OutcomeUnknown`].
+    pub async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+        Self::connect(api, pod, false).await
     }
 
-    /// For reading only: the server rejects every change.
-    ///
-    /// # Errors
-    /// [`Denied::Lost`]: there is no connection.
-    pub async fn reading(api: &Api, pod: &PodRef) -> Result<Self, Denied> {
-        Self::begin(api, pod, true).await
+    /// Opens a connection on which the server rejects every change. Fails with
+    /// [`ChangeFailure::OutcomeUnknown`].
+    pub async fn open_read_only(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+        Self::connect(api, pod, true).await
     }
 
-    async fn begin(api: &Api, pod: &PodRef, read_only: bool) -> Result<Self, Denied> {
-        let login = Login {
+    async fn connect(api: &Api, pod: &PodRef, read_only: bool) -> Result<Self, ChangeFailure> {
+        let login = SqlLogin {
             password: api.password().map(|password| password.reveal().to_owned()),
-            ..Login::default()
+            ..SqlLogin::default()
         };
-        let opened = Session::open(api, pod, &login, read_only, OPENING).await;
-        let (session, standing) = opened.map_err(|why| Denied::Lost(why.to_string()))?;
+        let opened = ClientSession::open(api, pod, &login, read_only, CONNECT_TIMEOUT).await;
+        let (session, status) =
+            opened.map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?;
+
         Ok(Self {
             session,
-            quoting: standing.quoting,
+            quoting: status.quoting,
         })
     }
 
-    /// The rows that a statement returns.
+    /// Runs a statement, and returns its rows.
     ///
     /// # Errors
-    /// [`Denied::Refused`]: the server reports an error. [`Denied::Lost`]: whether it was carried out is not known.
-    pub async fn tell(&mut self, statement: &str) -> Result<Vec<Vec<Value>>, Denied> {
-        self.table(statement).await.map(|(_, rows)| rows)
+    /// [`ChangeFailure::Rejected`] if the server reports an error;
+    /// [`ChangeFailure::OutcomeUnknown`] if it is unknown whether the statement ran.
+    pub async fn execute(&mut self, statement: &str) -> Result<Vec<Vec<SqlValue>>, ChangeFailure> {
+        self.query_table(statement).await.map(|(_, rows)| rows)
     }
 
-    /// The same rows, with the names of their columns.
-    ///
-    /// # Errors
-    /// As [`Self::tell`].
-    pub async fn rows(&mut self, statement: &str) -> Result<Vec<Row>, Denied> {
-        let (columns, rows) = self.table(statement).await?;
+    /// Like [`Self::execute`], but returns each row as a map by column name.
+    pub async fn query_named_rows(
+        &mut self,
+        statement: &str,
+    ) -> Result<Vec<NamedRow>, ChangeFailure> {
+        let (columns, rows) = self.query_table(statement).await?;
         Ok(rows
             .into_iter()
             .map(|row| columns.iter().cloned().zip(row).collect())
             .collect())
     }
 
-    /// Names of columns, and rows.
-    async fn table(&mut self, statement: &str) -> Result<(Vec<String>, Vec<Vec<Value>>), Denied> {
-        self.session.run(statement, self.quoting);
-        let (mut names, mut rows) = (Vec::new(), Vec::new());
+    /// Runs a statement, and returns its column names and its rows.
+    async fn query_table(
+        &mut self,
+        statement: &str,
+    ) -> Result<(Vec<String>, Vec<Vec<SqlValue>>), ChangeFailure> {
+        self.session.start_statement(statement, self.quoting);
+        let mut names = Vec::new();
+        let mut rows = Vec::new();
+
         loop {
             match self
                 .session
-                .next()
+                .next_output()
                 .await
-                .map_err(|why| Denied::Lost(why.to_string()))?
+                .map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?
             {
                 StatementOutput::Row(row) => rows.push(row),
-                StatementOutput::Done(done) => {
-                    self.quoting = done.now.quoting;
-                    let refused = |error: Warning| {
-                        Denied::Refused(format!("{} {}", error.code, error.message))
+                StatementOutput::Done(outcome) => {
+                    self.quoting = outcome.session_status.quoting;
+                    let rejection = |error: SqlDiagnostic| {
+                        ChangeFailure::Rejected(format!("{} {}", error.code, error.message))
                     };
-                    return done
+                    return outcome
                         .error
-                        .map_or(Ok((names, rows)), |error| Err(refused(error)));
+                        .map_or(Ok((names, rows)), |error| Err(rejection(error)));
                 }
                 StatementOutput::Columns(columns) => names = columns,
                 StatementOutput::EndOfSet => {}
@@ -101,7 +105,7 @@ impl Connection {
         }
     }
 
-    pub fn end(mut self) {
-        self.session.end();
+    pub fn close(mut self) {
+        self.session.close();
     }
 }

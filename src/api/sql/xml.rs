@@ -1,102 +1,108 @@
 //! Parses the result sets of the client's `--xml` while they arrive.
 //!
-//! An XML parser cannot be used: the client writes control characters, and one document after the other. It escapes `<`, `>`, `&` and `"`
-//! in data, so everything between `<` and `>` is a tag.
+//! An XML parser cannot be used: the client writes control characters, and one document after the
+//! other. It escapes `<`, `>`, `&` and `"` in data, so everything between `<` and `>` is a tag.
 
-/// A value; `None` is NULL.
-pub type Value = Option<String>;
+/// The value of a column; `None` is NULL.
+pub type SqlValue = Option<String>;
 
-/// A part of the output.
+/// A part of a result set in the client's XML output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum XmlItem {
-    /// The column names of a result set, before its first row. The output contains none for a result set without rows.
+    /// The column names of a result set, before its first row. The output contains none for a
+    /// result set without rows.
     Columns(Vec<String>),
-    Row(Vec<Value>),
+    Row(Vec<SqlValue>),
     EndOfSet,
 }
 
-/// Accepts the output in pieces of any size, and keeps at most one row.
+/// A streaming parser for the client's XML output. It accepts pieces of any size, and keeps at most
+/// one row.
 #[derive(Debug, Default)]
 pub struct XmlReader {
     bytes: Vec<u8>,
-    /// The part of `bytes` that was parsed.
-    at: usize,
-    /// There is no `<` or `>` between `at` and this.
-    searched: usize,
+    /// The offset in `bytes` up to which the output has been parsed.
+    parsed_to: usize,
+    /// The offset in `bytes` at which the search for the next tag continues.
+    searched_to: usize,
     columns: Vec<String>,
-    row: Vec<Value>,
-    columns_told: bool,
-    in_field: bool,
-    ready: std::collections::VecDeque<XmlItem>,
+    row: Vec<SqlValue>,
+    has_emitted_columns: bool,
+    is_in_field: bool,
+    parsed_items: std::collections::VecDeque<XmlItem>,
 }
 
 impl XmlReader {
     pub fn push(&mut self, bytes: &[u8]) {
         // Parsed bytes are removed when they are most of the buffer.
-        if self.at > self.bytes.len() / 2 {
-            self.bytes.drain(..self.at);
-            self.searched -= self.at;
-            self.at = 0;
+        if self.parsed_to > self.bytes.len() / 2 {
+            self.bytes.drain(..self.parsed_to);
+            self.searched_to -= self.parsed_to;
+            self.parsed_to = 0;
         }
         self.bytes.extend_from_slice(bytes);
     }
 
     /// The next item, if it has completely arrived.
-    pub fn take(&mut self) -> Option<XmlItem> {
-        while self.ready.is_empty() {
-            self.step()?;
+    pub fn next_item(&mut self) -> Option<XmlItem> {
+        while self.parsed_items.is_empty() {
+            self.parse_next_tag()?;
         }
-        self.ready.pop_front()
+        self.parsed_items.pop_front()
     }
 
     /// Reads up to the end of the next tag.
-    fn step(&mut self) -> Option<()> {
-        let Some(open) = find(&self.bytes, self.searched.max(self.at), b'<') else {
-            self.searched = self.bytes.len();
+    fn parse_next_tag(&mut self) -> Option<()> {
+        let Some(open) = find_byte(&self.bytes, self.searched_to.max(self.parsed_to), b'<') else {
+            self.searched_to = self.bytes.len();
             return None;
         };
-        let Some(close) = find(&self.bytes, open, b'>') else {
-            self.searched = open;
+        let Some(close) = find_byte(&self.bytes, open, b'>') else {
+            self.searched_to = open;
             return None;
         };
-        let text = self.in_field.then(|| unescaped(&self.bytes[self.at..open]));
+
+        let text = self
+            .is_in_field
+            .then(|| unescape_xml(&self.bytes[self.parsed_to..open]));
         let tag = String::from_utf8_lossy(&self.bytes[open + 1..close]).into_owned();
-        self.at = close + 1;
-        self.searched = self.at;
-        self.tag(&tag, text);
+        self.parsed_to = close + 1;
+        self.searched_to = self.parsed_to;
+        self.handle_tag(&tag, text);
         Some(())
     }
 
-    fn tag(&mut self, tag: &str, text: Option<String>) {
+    fn handle_tag(&mut self, tag: &str, text: Option<String>) {
         if let Some(field) = tag.strip_prefix("field ") {
-            if !self.columns_told {
-                self.columns.push(name(field));
+            if !self.has_emitted_columns {
+                self.columns.push(name_attribute(field));
             }
             if field.ends_with('/') {
                 self.row.push(None);
             } else {
-                self.in_field = true;
+                self.is_in_field = true;
             }
             return;
         }
+
         match tag {
             "/field" => {
-                self.in_field = false;
+                self.is_in_field = false;
                 self.row.push(Some(text.unwrap_or_default()));
             }
             "/row" => {
-                if !self.columns_told {
-                    self.columns_told = true;
-                    self.ready
+                if !self.has_emitted_columns {
+                    self.has_emitted_columns = true;
+                    self.parsed_items
                         .push_back(XmlItem::Columns(std::mem::take(&mut self.columns)));
                 }
-                self.ready
+                self.parsed_items
                     .push_back(XmlItem::Row(std::mem::take(&mut self.row)));
             }
             "/resultset" => {
-                self.columns_told = false;
+                self.has_emitted_columns = false;
                 self.columns.clear();
-                self.ready.push_back(XmlItem::EndOfSet);
+                self.parsed_items.push_back(XmlItem::EndOfSet);
             }
             // The beginning of a document, a result set or a row.
             _ => {}
@@ -104,22 +110,22 @@ impl XmlReader {
     }
 }
 
-fn find(bytes: &[u8], from: usize, wanted: u8) -> Option<usize> {
+fn find_byte(bytes: &[u8], from: usize, wanted: u8) -> Option<usize> {
     bytes[from..]
         .iter()
         .position(|byte| *byte == wanted)
         .map(|offset| from + offset)
 }
 
-/// `name="…"`, perhaps followed by more.
-fn name(attributes: &str) -> String {
+/// Extracts the value of the leading `name="…"` attribute of a tag.
+fn name_attribute(attributes: &str) -> String {
     let value = attributes
         .strip_prefix("name=\"")
         .and_then(|rest| rest.split('"').next());
-    unescaped(value.unwrap_or_default().as_bytes())
+    unescape_xml(value.unwrap_or_default().as_bytes())
 }
 
-fn unescaped(bytes: &[u8]) -> String {
+fn unescape_xml(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     if !text.contains('&') {
         return text.into_owned();
@@ -132,79 +138,4 @@ fn unescaped(bytes: &[u8]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn items(pieces: &[&[u8]]) -> Vec<XmlItem> {
-        let mut reader = XmlReader::default();
-        let mut items = Vec::new();
-        for piece in pieces {
-            reader.push(piece);
-            items.extend(std::iter::from_fn(|| reader.take()));
-        }
-        items
-    }
-
-    /// As 10.11 and 11.8 print it.
-    const PRINTED: &str = "<?xml version=\"1.0\"?>\n\n<resultset statement=\"select 1 &lt; 2\n\" \
-        xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\">\n  <row>\n\t<field name=\"a\" xsi:nil=\"true\" />\n\t\
-        <field name=\"a\">NULL</field>\n\t<field name=\"1 &lt; &quot;2&quot;\">l\n\u{1}&amp;lt; \u{e9}</field>\n\t<field name=\"\"></field>\n  \
-        </row>\n  <row>\n\t<field name=\"a\">2</field>\n\t<field name=\"a\" xsi:nil=\"true\" />\n\t<field name=\"1\">&gt;&amp;</field>\n\t\
-        <field name=\"\">x</field>\n  </row>\n</resultset>\n<?xml version=\"1.0\"?>\n\n\
-        <resultset statement=\"select 1 from dual where 0\" xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\"></resultset>\n";
-
-    fn expected() -> Vec<XmlItem> {
-        let some = |text: &str| Some(text.to_owned());
-        let columns = ["a", "a", "1 < \"2\"", ""].map(str::to_owned).to_vec();
-        vec![
-            XmlItem::Columns(columns),
-            XmlItem::Row(vec![
-                None,
-                some("NULL"),
-                some("l\n\u{1}&lt; \u{e9}"),
-                some(""),
-            ]),
-            XmlItem::Row(vec![some("2"), None, some(">&"), some("x")]),
-            XmlItem::EndOfSet,
-            XmlItem::EndOfSet,
-        ]
-    }
-
-    #[test]
-    fn null_order_and_every_character_survive() {
-        assert_eq!(items(&[PRINTED.as_bytes()]), expected());
-    }
-
-    proptest! {
-        #[test]
-        fn it_does_not_matter_how_the_output_is_cut(cuts in prop::collection::vec(0..PRINTED.len(), 0..8)) {
-            let mut cuts = cuts;
-            cuts.sort_unstable();
-            let mut pieces = Vec::new();
-            let mut from = 0;
-            for cut in cuts {
-                pieces.push(&PRINTED.as_bytes()[from..cut]);
-                from = cut;
-            }
-            pieces.push(&PRINTED.as_bytes()[from..]);
-            prop_assert_eq!(items(&pieces), expected());
-        }
-    }
-
-    #[test]
-    fn memory_holds_one_row() {
-        let mut reader = XmlReader::default();
-        reader.push(b"<resultset>");
-        for _ in 0..10_000 {
-            reader.push(b"<row><field name=\"a\">0123456789</field></row>");
-            while reader.take().is_some() {}
-        }
-        assert!(
-            reader.bytes.capacity() < 4096,
-            "{}",
-            reader.bytes.capacity()
-        );
-    }
-}
+mod tests;

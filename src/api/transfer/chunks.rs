@@ -1,4 +1,4 @@
-//! A stream of unknown length between this program and a script, with flat memory.
+//! Streams data of unknown length between this program and a script, in constant memory.
 //!
 //! A script receives it as lines `chunk LENGTH`, each followed by that many bytes, and a last line
 //! `end SIZE SHA256`. A stream without that line is incomplete.
@@ -8,37 +8,40 @@ use std::io;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
-use crate::api::channel::duplex::Duplex;
-use crate::api::channel::{Arrival, ChannelEnd};
+use crate::api::channel::duplex::DuplexChannel;
+use crate::api::channel::{ExecFinalStatus, ExecMessage};
 use crate::api::{Api, PodRef};
 use crate::model::fact::Why;
 
-use super::{REPORT_FAILURE, ScriptStderr, arrival, hex, open, sent};
+use super::{
+    REPORT_FAILURE_TRAP, ScriptStderr, flush_or_receive, start_script, to_hex, with_idle_timeout,
+};
 
-/// The receiving script starts one process for each chunk.
+/// The size from which a chunk is sent. It is large because the receiving script starts one process
+/// for each chunk.
 const CHUNK_SIZE: usize = 2 << 20;
 
-const READER_GONE: &str = "the receiver ended before all data was sent";
-const INCOMPLETE: &str = "the data is incomplete";
+const READER_GONE_MESSAGE: &str = "the receiver ended before all data was sent";
+const INCOMPLETE_MESSAGE: &str = "the data is incomplete";
 
-enum Frame {
+enum ChunkFrame {
     Chunk(Vec<u8>),
     End { size: u64, sha256: String },
 }
 
 /// The reading end of a stream.
-pub struct Chunks(mpsc::Receiver<Frame>);
+pub struct ChunkReader(mpsc::Receiver<ChunkFrame>);
 
 /// The writing end of a stream. The stream is incomplete unless [`Self::finish`] is called.
 pub struct ChunkWriter {
-    frames: mpsc::Sender<Frame>,
+    frames: mpsc::Sender<ChunkFrame>,
     pending: Vec<u8>,
     digest: Sha256,
     size: u64,
 }
 
 #[must_use]
-pub fn channel() -> (ChunkWriter, Chunks) {
+pub fn chunk_channel() -> (ChunkWriter, ChunkReader) {
     let (frames, receiver) = mpsc::channel(1);
     let writer = ChunkWriter {
         frames,
@@ -46,11 +49,12 @@ pub fn channel() -> (ChunkWriter, Chunks) {
         digest: Sha256::new(),
         size: 0,
     };
-    (writer, Chunks(receiver))
+    (writer, ChunkReader(receiver))
 }
 
-impl Chunks {
-    /// For a thread outside of the runtime. An incomplete stream ends with an error.
+impl ChunkReader {
+    /// Converts the stream to a blocking reader, for a thread outside the runtime. An incomplete
+    /// stream ends with an error.
     pub fn into_blocking_reader(self) -> impl io::Read + Send {
         BlockingReader {
             chunks: self,
@@ -61,7 +65,7 @@ impl Chunks {
 }
 
 struct BlockingReader {
-    chunks: Chunks,
+    chunks: ChunkReader,
     current: io::Cursor<Vec<u8>>,
     has_ended: bool,
 }
@@ -70,9 +74,9 @@ impl io::Read for BlockingReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if !self.has_ended && self.current.position() == self.current.get_ref().len() as u64 {
             match self.chunks.0.blocking_recv() {
-                Some(Frame::Chunk(bytes)) => self.current = io::Cursor::new(bytes),
-                Some(Frame::End { .. }) => self.has_ended = true,
-                None => return Err(io::Error::other(INCOMPLETE)),
+                Some(ChunkFrame::Chunk(bytes)) => self.current = io::Cursor::new(bytes),
+                Some(ChunkFrame::End { .. }) => self.has_ended = true,
+                None => return Err(io::Error::other(INCOMPLETE_MESSAGE)),
             }
         }
         self.current.read(buffer)
@@ -82,14 +86,12 @@ impl io::Read for BlockingReader {
 /// Whether a script was stopped only because its output was not read any more.
 #[must_use]
 pub fn is_reader_gone(why: &Why) -> bool {
-    matches!(why, Why::Failed(text) if text.ends_with(READER_GONE))
+    matches!(why, Why::Failed(text) if text.ends_with(READER_GONE_MESSAGE))
 }
 
 impl ChunkWriter {
-    /// Waits while the reader is behind.
-    ///
-    /// # Errors
-    /// The reader is gone.
+    /// Appends bytes to the stream, and waits while the reader is behind. Fails if the reader is
+    /// gone.
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.digest.update(bytes);
         self.size += bytes.len() as u64;
@@ -100,18 +102,16 @@ impl ChunkWriter {
         Ok(())
     }
 
-    /// Marks the stream as complete.
-    ///
-    /// # Errors
-    /// The reader is gone.
+    /// Marks the stream as complete. Fails if the reader is gone.
     pub async fn finish(mut self) -> io::Result<()> {
         self.flush().await?;
-        let (size, sha256) = (self.size, self.sha256());
-        self.send(Frame::End { size, sha256 }).await
+        let size = self.size;
+        let sha256 = self.sha256();
+        self.send(ChunkFrame::End { size, sha256 }).await
     }
 
     fn sha256(&self) -> String {
-        hex(&self.digest.clone().finalize())
+        to_hex(&self.digest.clone().finalize())
     }
 
     async fn flush(&mut self) -> io::Result<()> {
@@ -119,19 +119,19 @@ impl ChunkWriter {
             return Ok(());
         }
         let chunk = std::mem::take(&mut self.pending);
-        self.send(Frame::Chunk(chunk)).await
+        self.send(ChunkFrame::Chunk(chunk)).await
     }
 
-    async fn send(&self, frame: Frame) -> io::Result<()> {
+    async fn send(&self, frame: ChunkFrame) -> io::Result<()> {
         self.frames
             .send(frame)
             .await
-            .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, READER_GONE))
+            .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, READER_GONE_MESSAGE))
     }
 }
 
-/// Runs a script whose stdout is the stream. On stderr it reports `relayed SIZE SHA256`, waits for
-/// a line on stdin, and prints `done` at its end. Returns its stderr.
+/// Runs a script whose stdout is the stream, and returns its stderr. On stderr the script reports
+/// `relayed SIZE SHA256`, waits for a line on stdin, and prints `done_line` at its end.
 ///
 /// # Errors
 /// The script failed, or not all of its output arrived unchanged.
@@ -140,28 +140,28 @@ pub async fn read_from_script(
     pod: &PodRef,
     script: &str,
     mut writer: ChunkWriter,
-    done: &str,
+    done_line: &str,
 ) -> Result<String, Why> {
-    let failed = |problem: io::Error| Why::Failed(problem.to_string());
-    let mut exec = open(api, pod, script).await?;
+    let to_why = |problem: io::Error| Why::Failed(problem.to_string());
+    let mut exec = start_script(api, pod, script).await?;
     let mut stderr = ScriptStderr::default();
     let mut is_confirmed = false;
 
-    while !(is_confirmed && has_line(&stderr.0, done)) {
+    while !(is_confirmed && has_complete_line(&stderr.0, done_line)) {
         // A script may search for a long time before it sends anything.
         let next = match writer.size {
-            0 => exec.next().await.map_err(Why::Failed)?,
-            _ => arrival(exec.next()).await?,
+            0 => exec.next_message().await.map_err(Why::Failed)?,
+            _ => with_idle_timeout(exec.next_message()).await?,
         };
         match next {
-            Arrival::Stdout(bytes) => writer.write(&bytes).await.map_err(failed)?,
-            Arrival::Stderr(bytes) => stderr.push(&bytes),
-            Arrival::Ended(ChannelEnd::Exited(0)) if is_confirmed => break,
-            Arrival::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
+            ExecMessage::Stdout(bytes) => writer.write(&bytes).await.map_err(to_why)?,
+            ExecMessage::Stderr(bytes) => stderr.push(&bytes),
+            ExecMessage::Ended(ExecFinalStatus::Exited(0)) if is_confirmed => break,
+            ExecMessage::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
         }
 
         let reported = stderr
-            .value("relayed")
+            .reported_value("relayed")
             .and_then(|line| line.split_once(' '));
         if let Some((size, sha256)) = reported.filter(|_| !is_confirmed)
             && size.parse().is_ok_and(|size: u64| size <= writer.size)
@@ -171,16 +171,16 @@ pub async fn read_from_script(
                     "the data changed on the way from the container: run the command again".into(),
                 ));
             }
-            exec.send(b"received\n");
+            exec.queue_stdin(b"received\n");
             is_confirmed = true;
         }
     }
 
-    writer.finish().await.map_err(failed)?;
+    writer.finish().await.map_err(to_why)?;
     Ok(stderr.0)
 }
 
-/// Runs a script that reads the stream from stdin, and prints `done` on stdout when it has
+/// Runs a script that reads the stream from stdin, and prints `done_line` on stdout when it has
 /// processed all of it. Returns its stdout.
 ///
 /// # Errors
@@ -189,66 +189,76 @@ pub async fn write_to_script(
     api: &Api,
     pod: &PodRef,
     script: &str,
-    mut chunks: Chunks,
-    done: &str,
+    mut chunks: ChunkReader,
+    done_line: &str,
 ) -> Result<String, Why> {
-    let mut exec = open(api, pod, &format!("{REPORT_FAILURE}\n{script}")).await?;
-    let (mut stdout, mut stderr) = (String::new(), ScriptStderr::default());
+    let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}")).await?;
+    let mut stdout = String::new();
+    let mut stderr = ScriptStderr::default();
     let mut is_complete = false;
 
-    while !has_line(&stdout, done) {
-        let next = match sent(&mut exec).await? {
+    while !has_complete_line(&stdout, done_line) {
+        let next = match flush_or_receive(&mut exec).await? {
             Some(next) => next,
             None => tokio::select! {
-                next = arrival(exec.next()) => next?,
+                next = with_idle_timeout(exec.next_message()) => next?,
                 frame = chunks.0.recv(), if !is_complete => {
-                    let frame = frame.ok_or_else(|| Why::Failed(INCOMPLETE.into()))?;
-                    is_complete = matches!(frame, Frame::End { .. });
+                    let frame = frame.ok_or_else(|| Why::Failed(INCOMPLETE_MESSAGE.into()))?;
+                    is_complete = matches!(frame, ChunkFrame::End { .. });
                     send_frame(&mut exec, &frame);
                     continue;
                 }
             },
         };
         match next {
-            Arrival::Stdout(bytes) => stdout.push_str(&String::from_utf8_lossy(&bytes)),
-            Arrival::Stderr(bytes) => stderr.push(&bytes),
-            Arrival::Ended(ChannelEnd::Exited(0)) if is_complete => break,
-            Arrival::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
+            ExecMessage::Stdout(bytes) => stdout.push_str(&String::from_utf8_lossy(&bytes)),
+            ExecMessage::Stderr(bytes) => stderr.push(&bytes),
+            ExecMessage::Ended(ExecFinalStatus::Exited(0)) if is_complete => break,
+            ExecMessage::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
         }
-        if let Some(code) = stderr.value("exit").and_then(|code| code.parse().ok()) {
-            return Err(stderr.why(ChannelEnd::Exited(code)));
+        if let Some(code) = stderr
+            .reported_value("exit")
+            .and_then(|code| code.parse().ok())
+        {
+            return Err(stderr.failure_reason(ExecFinalStatus::Exited(code)));
         }
     }
+
     Ok(stdout)
 }
 
-fn send_frame(exec: &mut Duplex, frame: &Frame) {
+fn send_frame(exec: &mut DuplexChannel, frame: &ChunkFrame) {
     match frame {
-        Frame::Chunk(bytes) => {
-            exec.send(format!("chunk {}\n", bytes.len()).as_bytes());
-            exec.send(bytes);
+        ChunkFrame::Chunk(bytes) => {
+            exec.queue_stdin(format!("chunk {}\n", bytes.len()).as_bytes());
+            exec.queue_stdin(bytes);
         }
-        Frame::End { size, sha256 } => {
-            exec.send(format!("end {size} {sha256}\n").as_bytes());
-            exec.end_stdin();
+        ChunkFrame::End { size, sha256 } => {
+            exec.queue_stdin(format!("end {size} {sha256}\n").as_bytes());
+            exec.close_stdin();
         }
     }
 }
 
-/// The API server copies each stream independently: the last words may follow the exit code.
-async fn explain_exit(exec: &mut Duplex, mut stderr: ScriptStderr, end: ChannelEnd) -> Why {
+/// Explains why a script ended. It reads stderr a little longer, because the API server copies each
+/// stream independently, so the last message may follow the exit code.
+async fn explain_exit(
+    exec: &mut DuplexChannel,
+    mut stderr: ScriptStderr,
+    end: ExecFinalStatus,
+) -> Why {
     let drain = async {
-        while let Ok(arrival) = exec.next().await {
-            if let Arrival::Stderr(bytes) = arrival {
+        while let Ok(exec_message) = exec.next_message().await {
+            if let ExecMessage::Stderr(bytes) = exec_message {
                 stderr.push(&bytes);
             }
         }
     };
     let _ = tokio::time::timeout(std::time::Duration::from_secs(1), drain).await;
-    stderr.why(end)
+    stderr.failure_reason(end)
 }
 
-fn has_line(output: &str, line: &str) -> bool {
+fn has_complete_line(output: &str, line: &str) -> bool {
     output
         .strip_suffix('\n')
         .is_some_and(|lines| lines.rsplit('\n').any(|found| found == line))

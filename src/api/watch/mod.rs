@@ -1,9 +1,10 @@
 //! Lists objects once, and then watches them, so that the copy in memory follows the API server.
 //!
-//! There is one task for each kind of object. If the API server has forgotten the version (410), it lists again. After an error it waits
-//! for the API server ([`Reach`]) or retries with increasing pauses; the last objects stay until then.
+//! There is one task for each kind of object. If the API server has forgotten the version (410), it
+//! lists again. After an error it waits for the API server ([`ApiReachability`]) or retries with
+//! increasing pauses; the last objects stay until then.
 
-mod following;
+mod task;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,69 +13,69 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use crate::model::fact::{Fact, Lost, Why};
+use crate::model::fact::{Fact, LostUpdates, Why};
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, StatefulSet};
-use crate::model::operator::{ApiGroup, OperatorView};
+use crate::model::operator::{OperatorApiGroup, OperatorView};
 use crate::process::Clock;
 
-use self::following::WatchTask;
-use super::objects::{ByNamespace, OwnedPod, Pods, Scope, served};
-use super::reach::Reach;
+use super::objects::{ByNamespace, NamespaceScope, OwnedPod, PodFilter, operator_group_path};
+use super::reachability::ApiReachability;
 use super::{Api, raw};
+use task::WatchTask;
 
-/// Namespace and name.
-type Key = (String, String);
+/// The namespace and name of an object.
+type NamespacedName = (String, String);
 
-/// What every task requires.
+/// Starts watches, and holds what all of their tasks share.
 #[derive(Clone)]
 pub struct Watcher {
     pub api: Api,
-    pub reach: Reach,
+    pub reachability: ApiReachability,
     pub clock: Clock,
     /// Notified after every change.
     pub changed: Arc<Notify>,
 }
 
 /// The current objects of one kind. Dropping it ends the watch.
-pub struct Followed<T> {
+pub struct WatchHandle<T> {
     state: Arc<Mutex<WatchState<T>>>,
     task: tokio::task::JoinHandle<()>,
 }
 
 struct WatchState<T> {
-    objects: BTreeMap<Key, T>,
-    /// Why there are none: not listed yet, or a missing permission.
-    unknown: Option<Why>,
-    /// The API server returned objects before, and returns an error now.
-    lost: Option<Lost>,
-    /// How long ago anything was received.
-    failures: u32,
+    objects: BTreeMap<NamespacedName, T>,
+    /// Why the objects are unknown: they were not listed yet, or a permission is missing.
+    unknown_reason: Option<Why>,
+    /// Set while requests for these objects keep failing.
+    outage: Option<LostUpdates>,
+    /// The number of failed requests since the last success.
+    consecutive_failures: u32,
 }
 
-impl<T> Drop for Followed<T> {
+impl<T> Drop for WatchHandle<T> {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl<T: Clone> Followed<T> {
-    /// Whether there was a response, even an error.
+impl<T: Clone> WatchHandle<T> {
+    /// Whether the API server has responded at least once, even with an error.
     #[must_use]
-    pub fn is_known(&self) -> bool {
-        self.state().unknown != Some(Why::NotAsked)
+    pub fn has_response(&self) -> bool {
+        self.state().unknown_reason != Some(Why::NotAsked)
     }
 
-    /// Why there are none.
+    /// Why the objects are unknown; `None` if they are known.
     #[must_use]
-    pub fn unknown(&self) -> Option<Why> {
-        self.state().unknown.clone()
+    pub fn unknown_reason(&self) -> Option<Why> {
+        self.state().unknown_reason.clone()
     }
 
-    /// All objects, by namespace and name.
+    /// All objects, sorted by namespace and name.
     #[must_use]
-    pub fn all(&self) -> Fact<Vec<T>> {
+    pub fn objects(&self) -> Fact<Vec<T>> {
         let state = self.state();
-        match &state.unknown {
+        match &state.unknown_reason {
             None => Fact::Known(state.objects.values().cloned().collect()),
             Some(why) => Fact::Unknown(why.clone()),
         }
@@ -83,172 +84,212 @@ impl<T: Clone> Followed<T> {
     #[must_use]
     pub fn by_namespace(&self) -> Fact<ByNamespace<T>> {
         let state = self.state();
-        if let Some(why) = &state.unknown {
+        if let Some(why) = &state.unknown_reason {
             return Fact::Unknown(why.clone());
         }
-        let mut found = ByNamespace::new();
+
+        let mut grouped = ByNamespace::new();
         for ((namespace, _), object) in &state.objects {
-            found
+            grouped
                 .entry(namespace.clone())
                 .or_default()
                 .push(object.clone());
         }
-        Fact::Known(found)
+        Fact::Known(grouped)
     }
 
-    /// Since when they cannot be read, and why.
+    /// Since when and why the objects cannot be read; `None` if they can.
     #[must_use]
-    pub fn lost(&self) -> Option<Lost> {
-        self.state().lost.clone()
+    pub fn outage(&self) -> Option<LostUpdates> {
+        self.state().outage.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, WatchState<T>> {
-        locked(&self.state)
+        lock_state(&self.state)
     }
 }
 
-fn locked<T>(state: &Mutex<WatchState<T>>) -> MutexGuard<'_, WatchState<T>> {
+fn lock_state<T>(state: &Mutex<WatchState<T>>) -> MutexGuard<'_, WatchState<T>> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Which objects, and how to parse one.
+/// Which objects to watch, and how to parse one.
 struct WatchSpec<T> {
     group: &'static str,
     resource: &'static str,
     namespace: Option<String>,
-    labels: Option<String>,
-    fields: Option<String>,
-    read: fn(Value) -> Result<Option<T>, serde_json::Error>,
+    label_selector: Option<String>,
+    field_selector: Option<String>,
+    parse: fn(Value) -> Result<Option<T>, serde_json::Error>,
 }
 
 impl Watcher {
-    /// The StatefulSets that run MariaDB: one by its name, or those that a label selector matches.
+    /// Watches the StatefulSets that run MariaDB: one by its name, or those that a label selector
+    /// matches.
     #[must_use]
-    pub fn stateful_sets(
+    pub fn watch_stateful_sets(
         &self,
-        scope: Scope<'_>,
+        scope: NamespaceScope<'_>,
         name: Option<&str>,
-        labels: Option<&str>,
-    ) -> Followed<StatefulSet> {
-        self.follow(WatchSpec {
+        label_selector: Option<&str>,
+    ) -> WatchHandle<StatefulSet> {
+        self.start_watch(WatchSpec {
             group: "/apis/apps/v1",
             resource: "statefulsets",
             namespace: scope.namespace().map(str::to_owned),
-            labels: labels.map(str::to_owned),
-            fields: name.map(|name| format!("metadata.name={name}")),
-            read: |object| Ok(from_value::<raw::StatefulSet>(object)?.into_model()),
+            label_selector: label_selector.map(str::to_owned),
+            field_selector: name.map(|name| format!("metadata.name={name}")),
+            parse: |object| Ok(from_value::<raw::RawStatefulSet>(object)?.into_model()),
         })
     }
 
     #[must_use]
-    pub fn pods(&self, scope: Scope<'_>, which: &Pods<'_>) -> Followed<OwnedPod> {
-        let read = |object| Ok(from_value::<raw::Pod>(object)?.into_model().map(second));
-        self.follow(WatchSpec {
-            labels: Some(which.selector()),
-            ..whole("/api/v1", "pods", scope, read)
+    pub fn watch_pods(
+        &self,
+        scope: NamespaceScope<'_>,
+        filter: &PodFilter<'_>,
+    ) -> WatchHandle<OwnedPod> {
+        let parse = |object| {
+            Ok(from_value::<raw::RawPod>(object)?
+                .into_model()
+                .map(without_namespace))
+        };
+        self.start_watch(WatchSpec {
+            label_selector: Some(filter.label_selector()),
+            ..unfiltered_spec("/api/v1", "pods", scope, parse)
         })
     }
 
     #[must_use]
-    pub fn claims(&self, scope: Scope<'_>) -> Followed<Claim> {
-        self.follow(whole(
+    pub fn watch_claims(&self, scope: NamespaceScope<'_>) -> WatchHandle<Claim> {
+        self.start_watch(unfiltered_spec(
             "/api/v1",
             "persistentvolumeclaims",
             scope,
-            |object| Ok(from_value::<raw::Claim>(object)?.into_model().map(second)),
-        ))
-    }
-
-    #[must_use]
-    pub fn services(&self, scope: Scope<'_>) -> Followed<Service> {
-        self.follow(whole("/api/v1", "services", scope, |object| {
-            Ok(from_value::<raw::Service>(object)?.into_model().map(second))
-        }))
-    }
-
-    #[must_use]
-    pub fn endpoint_slices(&self, scope: Scope<'_>) -> Followed<EndpointSlice> {
-        self.follow(whole(
-            "/apis/discovery.k8s.io/v1",
-            "endpointslices",
-            scope,
             |object| {
-                Ok(from_value::<raw::EndpointSlice>(object)?
+                Ok(from_value::<raw::RawMemberClaim>(object)?
                     .into_model()
-                    .map(second))
+                    .map(without_namespace))
             },
         ))
     }
 
-    /// Events that may show a problem.
     #[must_use]
-    pub fn events(&self, scope: Scope<'_>) -> Followed<Event> {
-        let read = |object| Ok(from_value::<raw::Event>(object)?.into_model().map(second));
-        self.follow(WatchSpec {
-            fields: Some(super::objects::telling()),
-            ..whole("/api/v1", "events", scope, read)
-        })
+    pub fn watch_services(&self, scope: NamespaceScope<'_>) -> WatchHandle<Service> {
+        self.start_watch(unfiltered_spec("/api/v1", "services", scope, |object| {
+            Ok(from_value::<raw::RawService>(object)?
+                .into_model()
+                .map(without_namespace))
+        }))
     }
 
-    /// The `MariaDB` objects of one group of mariadb-operator.
     #[must_use]
-    pub fn operator_views(&self, scope: Scope<'_>, group: ApiGroup) -> Followed<OperatorView> {
-        fn of(object: Value, group: ApiGroup) -> Result<Option<OperatorView>, serde_json::Error> {
-            Ok(Some(from_value::<raw::MariaDb>(object)?.into_model(group)))
-        }
-        let read: fn(Value) -> Result<Option<OperatorView>, serde_json::Error> = match group {
-            ApiGroup::MariaDb => |object| of(object, ApiGroup::MariaDb),
-            ApiGroup::Enterprise => |object| of(object, ApiGroup::Enterprise),
-            ApiGroup::Mmontes => |object| of(object, ApiGroup::Mmontes),
-            ApiGroup::FirstMmontes => |object| of(object, ApiGroup::FirstMmontes),
+    pub fn watch_endpoint_slices(&self, scope: NamespaceScope<'_>) -> WatchHandle<EndpointSlice> {
+        self.start_watch(unfiltered_spec(
+            "/apis/discovery.k8s.io/v1",
+            "endpointslices",
+            scope,
+            |object| {
+                Ok(from_value::<raw::RawEndpointSlice>(object)?
+                    .into_model()
+                    .map(without_namespace))
+            },
+        ))
+    }
+
+    /// Watches the events that may show a problem.
+    #[must_use]
+    pub fn watch_events(&self, scope: NamespaceScope<'_>) -> WatchHandle<Event> {
+        let parse = |object| {
+            Ok(from_value::<raw::RawEvent>(object)?
+                .into_model()
+                .map(without_namespace))
         };
-        self.follow(whole(served(group), "mariadbs", scope, read))
-    }
-
-    /// One node, or all.
-    #[must_use]
-    pub fn nodes(&self, name: Option<&str>) -> Followed<Node> {
-        let read = |object| Ok(Some(from_value::<raw::Node>(object)?.into_model()));
-        let fields = name.map(|name| format!("metadata.name={name}"));
-        self.follow(WatchSpec {
-            fields,
-            ..whole("/api/v1", "nodes", Scope::AllNamespaces, read)
+        self.start_watch(WatchSpec {
+            field_selector: Some(super::objects::problem_events_selector()),
+            ..unfiltered_spec("/api/v1", "events", scope, parse)
         })
     }
 
-    fn follow<T: Send + 'static>(&self, what: WatchSpec<T>) -> Followed<T> {
+    /// Watches the `MariaDB` objects of one API group of mariadb-operator.
+    #[must_use]
+    pub fn watch_operator_views(
+        &self,
+        scope: NamespaceScope<'_>,
+        group: OperatorApiGroup,
+    ) -> WatchHandle<OperatorView> {
+        fn parse_view(
+            object: Value,
+            group: OperatorApiGroup,
+        ) -> Result<Option<OperatorView>, serde_json::Error> {
+            Ok(Some(
+                from_value::<raw::RawMariaDb>(object)?.into_model(group),
+            ))
+        }
+
+        let parse: fn(Value) -> Result<Option<OperatorView>, serde_json::Error> = match group {
+            OperatorApiGroup::MariaDb => |object| parse_view(object, OperatorApiGroup::MariaDb),
+            OperatorApiGroup::Enterprise => {
+                |object| parse_view(object, OperatorApiGroup::Enterprise)
+            }
+            OperatorApiGroup::Mmontes => |object| parse_view(object, OperatorApiGroup::Mmontes),
+            OperatorApiGroup::MmontesDatabase => {
+                |object| parse_view(object, OperatorApiGroup::MmontesDatabase)
+            }
+        };
+        self.start_watch(unfiltered_spec(
+            operator_group_path(group),
+            "mariadbs",
+            scope,
+            parse,
+        ))
+    }
+
+    /// Watches one node, or all.
+    #[must_use]
+    pub fn watch_nodes(&self, name: Option<&str>) -> WatchHandle<Node> {
+        let parse = |object| Ok(Some(from_value::<raw::RawNode>(object)?.into_model()));
+        let field_selector = name.map(|name| format!("metadata.name={name}"));
+        self.start_watch(WatchSpec {
+            field_selector,
+            ..unfiltered_spec("/api/v1", "nodes", NamespaceScope::AllNamespaces, parse)
+        })
+    }
+
+    fn start_watch<T: Send + 'static>(&self, spec: WatchSpec<T>) -> WatchHandle<T> {
         let state = WatchState {
             objects: BTreeMap::new(),
-            unknown: Some(Why::NotAsked),
-            lost: None,
-            failures: 0,
+            unknown_reason: Some(Why::NotAsked),
+            outage: None,
+            consecutive_failures: 0,
         };
         let state = Arc::new(Mutex::new(state));
-        let following = WatchTask {
+
+        let task = WatchTask {
             watcher: self.clone(),
-            what,
+            spec,
             state: Arc::clone(&state),
         };
-        Followed {
+        WatchHandle {
             state,
-            task: tokio::spawn(following.run()),
+            task: tokio::spawn(task.run()),
         }
     }
 }
 
-fn whole<T>(
+fn unfiltered_spec<T>(
     group: &'static str,
     resource: &'static str,
-    scope: Scope<'_>,
-    read: fn(Value) -> Result<Option<T>, serde_json::Error>,
+    scope: NamespaceScope<'_>,
+    parse: fn(Value) -> Result<Option<T>, serde_json::Error>,
 ) -> WatchSpec<T> {
     WatchSpec {
         group,
         resource,
         namespace: scope.namespace().map(str::to_owned),
-        labels: None,
-        fields: None,
-        read,
+        label_selector: None,
+        field_selector: None,
+        parse,
     }
 }
 
@@ -256,6 +297,6 @@ fn from_value<T: DeserializeOwned>(object: Value) -> Result<T, serde_json::Error
     serde_json::from_value(object)
 }
 
-fn second<A, B>((_, object): (A, B)) -> B {
+fn without_namespace<A, B>((_, object): (A, B)) -> B {
     object
 }

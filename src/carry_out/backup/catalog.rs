@@ -2,26 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::sql::connection::{Connection, PLAIN};
-use crate::api::writes::Denied;
+use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::backup::catalog::{
-    Catalog, CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, Grantee, LocalTable,
-    QualifiedName, Relation, TableKind,
+    Catalog, CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, Grantee, GranteeRelation,
+    MemberLocalTable, QualifiedName, TableKind,
 };
-use crate::model::sql::literal;
+use crate::model::sql::quote_string;
 
-/// `CHECKSUM TABLE` blocks the writers of a table while it reads it.
+/// The size of the largest table that gets a checksum. `CHECKSUM TABLE` blocks the writers of a
+/// table while it reads it.
 const MAX_CHECKSUM_BYTES: u64 = 16 << 20;
 /// How many SHOW statements are sent at once.
-const SHOW_BATCH: usize = 200;
+const SHOW_BATCH_SIZE: usize = 200;
 
-const IS_FLOAT: &str = "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IS_GENERATED = 'NEVER'";
+const IS_FLOAT_CONDITION: &str =
+    "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IS_GENERATED = 'NEVER'";
 
 pub(super) struct CatalogReader {
-    connection: Connection,
-    /// The names of the databases, as a list in SQL.
-    databases: String,
+    connection: SqlConnection,
+    /// The names of the databases to back up, as an SQL list: `('a', 'b')`.
+    database_list_sql: String,
 }
 
 impl CatalogReader {
@@ -29,45 +31,52 @@ impl CatalogReader {
         api: &Api,
         pod: &PodRef,
         databases: &[String],
-    ) -> Result<Self, Denied> {
-        let mut connection = Connection::open(api, pod).await?;
+    ) -> Result<Self, ChangeFailure> {
+        let mut connection = SqlConnection::open(api, pod).await?;
         connection
-            .tell(&format!(
-                "{PLAIN}, sql_quote_show_create = ON, max_statement_time = 0, \
+            .execute(&format!(
+                "{RESET_SQL_MODE}, sql_quote_show_create = ON, max_statement_time = 0, \
                  sql_select_limit = 18446744073709551615"
             ))
             .await?;
+
         // An empty list is a syntax error.
         let names = databases.iter().map(String::as_str).chain([""]);
-        let names: Vec<String> = names.map(literal).collect();
+        let names: Vec<String> = names.map(quote_string).collect();
+
         Ok(Self {
             connection,
-            databases: format!("({})", names.join(", ")),
+            database_list_sql: format!("({})", names.join(", ")),
         })
     }
 
     pub(super) fn close(self) {
-        self.connection.end();
+        self.connection.close();
     }
 
-    /// The rows of `SELECT query`, in which the first `DATABASES` stands for the list. NULL becomes empty.
-    async fn select<const N: usize>(&mut self, query: &str) -> Result<Vec<[String; N]>, Denied> {
-        let query = query.replacen("DATABASES", &self.databases, 1);
+    /// Runs `SELECT query` and returns its rows. The first `DATABASES` in `query` is replaced by
+    /// the list of databases. NULL becomes an empty string.
+    async fn select<const N: usize>(
+        &mut self,
+        query: &str,
+    ) -> Result<Vec<[String; N]>, ChangeFailure> {
+        let query = query.replacen("DATABASES", &self.database_list_sql, 1);
         let rows = self
             .connection
-            .tell(&format!("SELECT /* backup */ {query}"))
+            .execute(&format!("SELECT /* backup */ {query}"))
             .await?;
+
         rows.into_iter()
             .map(|row| {
                 let values: Vec<String> = row.into_iter().map(Option::unwrap_or_default).collect();
-                values
-                    .try_into()
-                    .map_err(|_| Denied::Lost("its catalog is not readable".to_owned()))
+                values.try_into().map_err(|_| {
+                    ChangeFailure::OutcomeUnknown("its catalog is not readable".to_owned())
+                })
             })
             .collect()
     }
 
-    pub(super) async fn read_catalog(&mut self) -> Result<Catalog, Denied> {
+    pub(super) async fn read_catalog(&mut self) -> Result<Catalog, ChangeFailure> {
         let tables = self.read_tables().await?;
         let events = self
             .select("db, name, status, @@event_scheduler FROM mysql.event WHERE db IN DATABASES")
@@ -85,30 +94,30 @@ impl CatalogReader {
             )
             .await?;
 
-        let event = |[database, name, status, _]: &[String; 4]| CatalogEvent {
+        let parse_event = |[database, name, status, _]: &[String; 4]| CatalogEvent {
             name: QualifiedName::new(database, name),
             is_replicated: status == "SLAVESIDE_DISABLED",
         };
         Ok(Catalog {
             tables,
-            events: events.iter().map(event).collect(),
+            events: events.iter().map(parse_event).collect(),
             copied_folders: folders.into_iter().map(|[name]| name).collect(),
-            hides_events: events.iter().any(|[.., setting]| setting == "DISABLED"),
+            is_event_scheduler_disabled: events.iter().any(|[.., setting]| setting == "DISABLED"),
             can_dump_history: !history_variable.is_empty(),
         })
     }
 
-    async fn read_tables(&mut self) -> Result<Vec<CatalogTable>, Denied> {
-        let listed = self
+    async fn read_tables(&mut self) -> Result<Vec<CatalogTable>, ChangeFailure> {
+        let table_rows = self
             .select(
                 "TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, ENGINE FROM information_schema.TABLES \
                  WHERE BINARY TABLE_SCHEMA IN DATABASES ORDER BY 1, 2",
             )
             .await?;
         // A view that cannot be read has no columns.
-        let traits: BTreeMap<QualifiedName, (bool, bool)> = self
+        let column_flags: BTreeMap<QualifiedName, (bool, bool)> = self
             .select(&format!(
-                "TABLE_SCHEMA, TABLE_NAME, MAX({IS_FLOAT}), \
+                "TABLE_SCHEMA, TABLE_NAME, MAX({IS_FLOAT_CONDITION}), \
                  MAX(GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE = 'bigint') \
                  FROM information_schema.COLUMNS WHERE BINARY TABLE_SCHEMA IN DATABASES \
                  GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME"
@@ -122,22 +131,23 @@ impl CatalogReader {
                 )
             })
             .collect();
-        let with_floats: Vec<String> = traits
+
+        let tables_with_floats: Vec<String> = column_flags
             .iter()
             .filter(|(_, (has_float, _))| *has_float)
-            .map(|(table, _)| literal(&table.name))
+            .map(|(table, _)| quote_string(&table.name))
             .collect();
-        let mut columns = self.read_columns(&with_floats).await?;
+        let mut columns = self.read_columns(&tables_with_floats).await?;
 
-        let table = |[database, name, table_type, engine]: [String; 4]| {
+        let parse_table = |[database, name, table_type, engine]: [String; 4]| {
             let name = QualifiedName { database, name };
-            let kind = match (table_type.as_str(), traits.get(&name)) {
+            let kind = match (table_type.as_str(), column_flags.get(&name)) {
                 ("VIEW", None) => TableKind::BrokenView,
                 ("SYSTEM VERSIONED", Some((_, true))) => TableKind::VersionedByTransaction,
-                ("SYSTEM VERSIONED", _) => TableKind::Versioned,
+                ("SYSTEM VERSIONED", _) => TableKind::VersionedByTime,
                 _ => TableKind::Plain,
             };
-            // mariadb-dump reads no rows of these.
+            // mariadb-dump reads no rows from views or from tables of these engines.
             let has_rows = table_type != "VIEW"
                 && !["MRG_MyISAM", "FEDERATED", "SPIDER", "CONNECT"].contains(&engine.as_str());
             CatalogTable {
@@ -150,25 +160,27 @@ impl CatalogReader {
                 kind,
             }
         };
-        Ok(listed.into_iter().map(table).collect())
+
+        Ok(table_rows.into_iter().map(parse_table).collect())
     }
 
-    /// `tables`: their names as literals.
+    /// Reads the columns of the given tables. `table_literals` are the table names as SQL string
+    /// literals.
     async fn read_columns(
         &mut self,
-        tables: &[String],
-    ) -> Result<BTreeMap<QualifiedName, Vec<CatalogColumn>>, Denied> {
+        table_literals: &[String],
+    ) -> Result<BTreeMap<QualifiedName, Vec<CatalogColumn>>, ChangeFailure> {
         let mut columns: BTreeMap<QualifiedName, Vec<CatalogColumn>> = BTreeMap::new();
-        if tables.is_empty() {
+        if table_literals.is_empty() {
             return Ok(columns);
         }
 
         let rows = self
             .select(&format!(
-                "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, {IS_FLOAT}, GENERATION_EXPRESSION = 'ROW START' \
+                "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, {IS_FLOAT_CONDITION}, GENERATION_EXPRESSION = 'ROW START' \
                  FROM information_schema.COLUMNS WHERE BINARY TABLE_SCHEMA IN DATABASES \
                  AND BINARY TABLE_NAME IN ({}) ORDER BY ORDINAL_POSITION",
-                tables.join(", ")
+                table_literals.join(", ")
             ))
             .await?;
         for [database, table, name, is_float, is_row_start] in rows {
@@ -186,12 +198,15 @@ impl CatalogReader {
                 .or_default()
                 .push(CatalogColumn { name, kind });
         }
+
         Ok(columns)
     }
 
-    /// The MyISAM and Aria tables of a Galera member whose rows it does not replicate.
-    pub(super) async fn read_local_tables(&mut self) -> Result<Vec<LocalTable>, Denied> {
-        let listed = self
+    /// Reads the MyISAM and Aria tables whose rows Galera does not replicate from this member.
+    pub(super) async fn read_unreplicated_tables(
+        &mut self,
+    ) -> Result<Vec<MemberLocalTable>, ChangeFailure> {
+        let table_rows = self
             .select(&format!(
                 "TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, DATA_LENGTH <= {MAX_CHECKSUM_BYTES} \
                  FROM information_schema.TABLES WHERE BINARY TABLE_SCHEMA IN DATABASES \
@@ -202,13 +217,15 @@ impl CatalogReader {
             .await?;
 
         let mut tables = Vec::new();
-        for [database, name, rows, is_small] in listed {
+        for [database, name, rows, is_small] in table_rows {
             let name = QualifiedName { database, name };
-            let Ok(rows) = rows.parse() else { continue };
-            let checksum = if is_small == "1" && rows > 0 {
+            let Ok(row_count) = rows.parse() else {
+                continue;
+            };
+            let checksum = if is_small == "1" && row_count > 0 {
                 let statement = format!("CHECKSUM TABLE {}", name.to_sql());
                 self.connection
-                    .tell(&statement)
+                    .execute(&statement)
                     .await?
                     .concat()
                     .pop()
@@ -216,17 +233,20 @@ impl CatalogReader {
             } else {
                 None
             };
-            tables.push(LocalTable {
+            tables.push(MemberLocalTable {
                 name,
-                rows,
+                row_count,
                 checksum,
             });
         }
+
         Ok(tables)
     }
 
-    pub(super) async fn read_privileges(&mut self) -> Result<Vec<(Grantee, Relation)>, Denied> {
-        let privileges = [
+    pub(super) async fn read_privileges(
+        &mut self,
+    ) -> Result<Vec<(Grantee, GranteeRelation)>, ChangeFailure> {
+        let queries = [
             "'exists', User, Host, '', '' FROM mysql.user",
             "'global', User, Host, '', '' FROM mysql.user WHERE Select_priv = 'Y' OR Insert_priv = 'Y'",
             "'database', User, Host, Db, '' FROM mysql.db",
@@ -236,24 +256,27 @@ impl CatalogReader {
         ];
 
         let mut relations = Vec::new();
-        for query in privileges {
+        for query in queries {
             for [kind, user, host, database, name] in self.select(query).await? {
                 let relation = match kind.as_str() {
-                    "exists" => Relation::Exists,
-                    "global" => Relation::GlobalAccess,
-                    "database" => Relation::DatabaseAccess(database),
-                    "table" => Relation::TableAccess(QualifiedName { database, name }),
-                    "routine" => Relation::RoutineAccess(QualifiedName { database, name }),
-                    _ => Relation::HasRole(database),
+                    "exists" => GranteeRelation::Exists,
+                    "global" => GranteeRelation::GlobalAccess,
+                    "database" => GranteeRelation::DatabaseAccess(database),
+                    "table" => GranteeRelation::TableAccess(QualifiedName { database, name }),
+                    "routine" => GranteeRelation::RoutineAccess(QualifiedName { database, name }),
+                    _ => GranteeRelation::HasRole(database),
                 };
                 relations.push((Grantee { user, host }, relation));
             }
         }
+
         Ok(relations)
     }
 
-    pub(super) async fn read_definers(&mut self) -> Result<Vec<(Grantee, Relation)>, Denied> {
-        let definers = [
+    pub(super) async fn read_definers(
+        &mut self,
+    ) -> Result<Vec<(Grantee, GranteeRelation)>, ChangeFailure> {
+        let queries = [
             ("VIEWS", "TABLE"),
             ("ROUTINES", "ROUTINE"),
             ("TRIGGERS", "TRIGGER"),
@@ -267,21 +290,23 @@ impl CatalogReader {
         });
 
         let mut relations = Vec::new();
-        for query in definers {
+        for query in queries {
             for [definer, database] in self.select(&query).await? {
                 let (user, host) = definer.rsplit_once('@').unwrap_or((&definer, ""));
-                let (user, host) = (user.to_owned(), host.to_owned());
-                relations.push((Grantee { user, host }, Relation::Defines(database)));
+                let user = user.to_owned();
+                let host = host.to_owned();
+                relations.push((Grantee { user, host }, GranteeRelation::DefinerIn(database)));
             }
         }
+
         Ok(relations)
     }
 
-    /// The rows of SHOW CREATE USER and SHOW GRANTS.
+    /// Returns the output of SHOW CREATE USER and SHOW GRANTS for `grantees`.
     pub(super) async fn show_accounts(
         &mut self,
         grantees: &BTreeSet<Grantee>,
-    ) -> Result<Vec<String>, Denied> {
+    ) -> Result<Vec<String>, ChangeFailure> {
         let (roles, users): (Vec<&Grantee>, Vec<&Grantee>) =
             grantees.iter().partition(|grantee| grantee.is_role());
         let definitions = users
@@ -293,18 +318,19 @@ impl CatalogReader {
             .map(|grantee| format!("SHOW GRANTS FOR {};", grantee.to_sql()));
         let statements: Vec<String> = definitions.chain(grants).collect();
 
-        let mut shown = Vec::new();
-        for batch in statements.chunks(SHOW_BATCH) {
+        let mut output = Vec::new();
+        for batch in statements.chunks(SHOW_BATCH_SIZE) {
             let block = format!("BEGIN NOT ATOMIC {} END", batch.join(" "));
-            shown.extend(
+            output.extend(
                 self.connection
-                    .tell(&block)
+                    .execute(&block)
                     .await?
                     .into_iter()
                     .flatten()
                     .flatten(),
             );
         }
-        Ok(shown)
+
+        Ok(output)
     }
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
 
-use crate::api::script::quoted;
-use crate::api::writes::Denied;
+use crate::api::script::shell_quote;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::decide::backup::dump_plan::{DumpPlan, EventPass, plan_dump, unreplicated_rows};
-use crate::decide::backup::rehearsal::DumpedView;
+use crate::decide::backup::dump_plan::{
+    DumpPlan, EventPass, describe_unreplicated_rows, plan_dump,
+};
 use crate::decide::backup::saved_accounts::{AccountScope, AccountSelection, managed_users};
-use crate::decide::sql::synced;
+use crate::decide::backup::trial_load::DumpedView;
+use crate::decide::sql::synced_members;
 use crate::model::backup::catalog::{Catalog, TableKind};
 use crate::model::dump::quote_name;
 use crate::model::fact::Why;
@@ -19,9 +21,9 @@ use crate::model::snapshot::Snapshot;
 
 use super::catalog::CatalogReader;
 
-pub(super) const DUMP: &str = include_str!("dump.sh");
+pub(super) const DUMP_SCRIPT: &str = include_str!("dump.sh");
 
-/// What a backup contains beside its databases, and how it is made.
+/// Options for a logical backup: what it contains besides its databases, and how it is made.
 #[derive(Clone, Debug, Default)]
 pub struct DumpOptions {
     /// The other Synced members of a Galera cluster, with which unreplicated tables are compared.
@@ -29,25 +31,25 @@ pub struct DumpOptions {
     pub accounts: AccountScope,
     /// Users that the manager of the cluster creates. No dump contains them.
     pub managed_users: Vec<String>,
-    /// No client writes to the databases. Only then are FLOAT values exact.
-    pub is_frozen: bool,
-    /// The dump has only parts of its databases, so it does not drop them.
+    /// Whether no client writes to the databases during the dump. Only then are FLOAT values exact.
+    pub is_write_free: bool,
+    /// Whether the dump has only parts of its databases. Such a dump does not drop them.
     pub is_partial: bool,
-    /// Views that the server does not have, and the dump creates at its end.
+    /// Views that the server does not have, and that the dump creates at its end.
     pub extra_views: Vec<DumpedView>,
-    /// What the server lacks, because the backup that it was started on does.
-    pub left_out: Vec<String>,
+    /// What the server lacks because it was missing from the backup that the server was started on.
+    pub inherited_omissions: Vec<String>,
 }
 
 impl DumpOptions {
-    /// Those for a member of a cluster, without accounts.
-    pub(super) fn of_member(snapshot: &Snapshot, ordinal: Ordinal) -> Self {
-        let others = synced(snapshot)
+    /// Returns the options for a dump of a cluster member, without accounts.
+    pub(super) fn for_member(snapshot: &Snapshot, ordinal: Ordinal) -> Self {
+        let others = synced_members(snapshot)
             .into_iter()
             .filter(|other| *other != ordinal);
         Self {
             other_members: others
-                .map(|other| PodRef::of(&snapshot.objects.stateful_set, other))
+                .map(|other| PodRef::for_member(&snapshot.objects.stateful_set, other))
                 .collect(),
             managed_users: managed_users(snapshot, ordinal),
             ..Self::default()
@@ -59,22 +61,22 @@ impl DumpOptions {
 #[derive(Clone, Debug, Default)]
 pub(super) struct PreparedDump {
     plan: DumpPlan,
-    /// With password hashes.
+    /// The statements that create the accounts. They contain password hashes.
     accounts_sql: String,
-    pub accounts: Vec<String>,
+    pub account_names: Vec<String>,
 }
 
 impl PreparedDump {
-    pub(super) async fn read(
+    pub(super) async fn prepare(
         api: &Api,
         pod: &PodRef,
         databases: &[String],
         options: &DumpOptions,
-    ) -> Result<Self, Denied> {
+    ) -> Result<Self, ChangeFailure> {
         let mut reader = CatalogReader::open(api, pod, databases).await?;
         let catalog = reader.read_catalog().await?;
         let mut dump = Self {
-            plan: plan_dump(&catalog, options.is_frozen),
+            plan: plan_dump(&catalog, options.is_write_free),
             ..Self::default()
         };
 
@@ -83,13 +85,14 @@ impl PreparedDump {
                 .add_accounts(&mut reader, &catalog, databases, options)
                 .await
             {
-                Err(Denied::Refused(error)) => {
+                Err(ChangeFailure::Rejected(error)) => {
                     let note = format!("the accounts, which cannot be read (error {error})");
-                    dump.plan.left_out.push(note);
+                    dump.plan.omissions.push(note);
                 }
                 added => added?,
             }
         }
+
         reader.close();
         Ok(dump)
     }
@@ -100,7 +103,7 @@ impl PreparedDump {
         catalog: &Catalog,
         databases: &[String],
         options: &DumpOptions,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), ChangeFailure> {
         let mut relations = reader.read_privileges().await?;
         if options.accounts == AccountScope::OfDatabases {
             relations.extend(reader.read_definers().await?);
@@ -110,8 +113,8 @@ impl PreparedDump {
             databases,
             managed_users: &options.managed_users,
         };
-        let grantees = selection.grantees(options.accounts);
-        let shown = reader.show_accounts(&grantees).await?;
+        let grantees = selection.select_grantees(options.accounts);
+        let account_definitions = reader.show_accounts(&grantees).await?;
 
         let tables: BTreeSet<_> = catalog
             .tables
@@ -120,41 +123,46 @@ impl PreparedDump {
             .map(|table| table.name.clone())
             .chain(options.extra_views.iter().map(|view| view.name.clone()))
             .collect();
-        let (sql, left_out) = selection.statements(&grantees, &shown, &tables);
+
+        let (sql, omissions) = selection.build_statements(&grantees, &account_definitions, &tables);
         self.accounts_sql = sql;
-        self.accounts = grantees.iter().map(ToString::to_string).collect();
-        self.plan.left_out.extend(left_out);
+        self.account_names = grantees.iter().map(ToString::to_string).collect();
+        self.plan.omissions.extend(omissions);
         Ok(())
     }
 
-    pub(super) fn left_out(&self) -> &[String] {
-        &self.plan.left_out
+    pub(super) fn omissions(&self) -> &[String] {
+        &self.plan.omissions
     }
 
-    /// The end of a script that sends the dump. `events`: those that run on any server.
-    pub(super) fn call(
+    /// Returns the shell commands that send the dump, for the end of a script. `events` are the
+    /// events that are enabled on any server.
+    pub(super) fn shell_commands(
         &self,
         databases: &[String],
         events: &[String],
         options: &DumpOptions,
     ) -> String {
         let plan = &self.plan;
-        let mut common: Vec<String> = plan
+        let mut common_options: Vec<String> = plan
             .ignored_views
             .iter()
             .map(|view| format!("--ignore-table={view}"))
             .collect();
-        if plan.with_history {
-            common.push("--dump-history".to_owned());
+        if plan.includes_history {
+            common_options.push("--dump-history".to_owned());
         }
-        let selection = format!("{} --databases -- \"$@\"", shell_words(&common));
+        let selection = format!(
+            "{} --databases -- \"$@\"",
+            quote_shell_words(&common_options)
+        );
 
         let mut passes = vec![format!(
             "print_tables {} {selection}",
-            shell_words(&self.first_pass_options(options))
+            quote_shell_words(&self.first_pass_options(options))
         )];
-        for (table, query) in &plan.exact_rows {
-            passes.push(print_text(&format!(
+        for (table, query) in &plan.exact_float_queries {
+            passes.push(printf_command(&format!(
                 "USE {};\n",
                 quote_name(&table.database)
             )));
@@ -167,28 +175,30 @@ impl PreparedDump {
             ];
             passes.push(format!(
                 "print_rows {}",
-                shell_words(&[&common[..], &words].concat())
+                quote_shell_words(&[&common_options[..], &words].concat())
             ));
         }
-        if !plan.exact_rows.is_empty() {
+        if !plan.exact_float_queries.is_empty() {
             passes.push(format!("print_objects --triggers {selection}"));
         }
-        if plan.events == EventPass::Separate {
+        if plan.event_pass == EventPass::Separate {
             passes.push(format!(
                 "print_events {} {selection}",
-                quoted(&enabling_program(events))
+                shell_quote(&sed_program_to_enable_events(events))
             ));
         }
+
         let extra_views = options.extra_views.iter();
         for view in extra_views.filter(|view| databases.contains(&view.name.database)) {
             let database = quote_name(&view.name.database);
-            passes.push(print_text(&format!(
+            passes.push(printf_command(&format!(
                 "USE {database};\n{}\n;\n",
                 view.definition
             )));
         }
+
         if passes.len() > 1 || !self.accounts_sql.is_empty() {
-            passes.push(print_text(&format!(
+            passes.push(printf_command(&format!(
                 "{}-- Dump completed\n",
                 self.accounts_sql
             )));
@@ -197,7 +207,7 @@ impl PreparedDump {
         format!(
             "print_passes() {{\n{}\n}}\ndump {}",
             passes.join(" &&\n"),
-            shell_words(databases)
+            quote_shell_words(databases)
         )
     }
 
@@ -205,38 +215,44 @@ impl PreparedDump {
         let plan = &self.plan;
         let switches = [
             ("--add-drop-database", !options.is_partial),
-            ("--events", plan.events == EventPass::WithTables),
-            ("--triggers", plan.exact_rows.is_empty()),
+            ("--events", plan.event_pass == EventPass::WithTables),
+            ("--triggers", plan.exact_float_queries.is_empty()),
         ];
-        let late_rows = plan
-            .exact_rows
+
+        let ignore_data_options = plan
+            .exact_float_queries
             .iter()
             .map(|(table, _)| format!("--ignore-table-data={table}"));
+
         switches
             .into_iter()
             .filter(|(_, is_on)| *is_on)
             .map(|(switch, _)| switch.to_owned())
-            .chain(late_rows)
+            .chain(ignore_data_options)
             .collect()
     }
 }
 
-fn shell_words(words: &[String]) -> String {
-    let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+fn quote_shell_words(words: &[String]) -> String {
+    let words: Vec<String> = words.iter().map(|word| shell_quote(word)).collect();
     words.join(" ")
 }
 
-/// A command on one line: a line of `text` must not end the script. `printf` is built into the shell, so no process has the text in argv.
-fn print_text(text: &str) -> String {
+/// Returns a shell command that prints `text`. It is on one line, so that no line of `text` can end
+/// the script. `printf` is built into the shell, so no process has the text in its arguments.
+fn printf_command(text: &str) -> String {
     let escaped = text.replace('\\', r"\\").replace('\n', r"\n");
-    format!("printf %b {}", quoted(&escaped))
+    format!("printf %b {}", shell_quote(&escaped))
 }
 
-/// A `sed` program that enables these events in a dump of a server that has them disabled.
-fn enabling_program(events: &[String]) -> String {
+/// Returns a `sed` program that enables `events` in the dump of a server that has them disabled.
+fn sed_program_to_enable_events(events: &[String]) -> String {
     let escape = |letter: char| {
-        let backslash = "/\\.*[]^$".contains(letter).then_some('\\');
-        backslash.into_iter().chain([letter])
+        if "/\\.*[]^$".contains(letter) {
+            vec!['\\', letter]
+        } else {
+            vec![letter]
+        }
     };
     let command = |name: &String| {
         let name: String = name.replace('`', "``").chars().flat_map(escape).collect();
@@ -244,6 +260,7 @@ fn enabling_program(events: &[String]) -> String {
             "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT `{name}` ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
         )
     };
+
     events
         .iter()
         .filter(|name| !name.contains('\n'))
@@ -251,32 +268,33 @@ fn enabling_program(events: &[String]) -> String {
         .collect()
 }
 
-/// What a backup of the Galera member `source` lacks of the tables that differ between members.
-pub(super) async fn compare_local_tables(
+/// Compares the unreplicated tables of the Galera member `source` with those of `others`. Returns a
+/// note for the rows that a backup of `source` lacks.
+pub(super) async fn compare_unreplicated_tables(
     api: &Api,
     source: &PodRef,
     others: &[PodRef],
     databases: &[String],
 ) -> Vec<String> {
-    let read = async |pod: &PodRef| {
+    let read_tables = async |pod: &PodRef| {
         let mut reader = CatalogReader::open(api, pod, databases).await?;
-        let tables = reader.read_local_tables().await?;
+        let tables = reader.read_unreplicated_tables().await?;
         reader.close();
-        Ok::<_, Denied>((pod.name.clone(), tables))
+        Ok::<_, ChangeFailure>((pod.name.clone(), tables))
     };
     let compare = async {
-        let own = read(source).await?;
-        if own.1.is_empty() {
+        let source_tables = read_tables(source).await?;
+        if source_tables.1.is_empty() {
             return Ok(Vec::new());
         }
-        let others = try_join_all(others.iter().map(read)).await?;
-        Ok(unreplicated_rows(&own, &others))
+        let others = try_join_all(others.iter().map(read_tables)).await?;
+        Ok(describe_unreplicated_rows(&source_tables, &others))
     };
 
     if others.is_empty() {
         return Vec::new();
     }
-    compare.await.unwrap_or_else(|denied: Denied| {
+    compare.await.unwrap_or_else(|denied: ChangeFailure| {
         vec![format!(
             "any rows that MyISAM or Aria tables have only on other members, which could not be compared: {}",
             Why::from(denied)

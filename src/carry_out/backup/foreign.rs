@@ -1,14 +1,16 @@
-//! Local backups of other programs. They have no description, and their names tell nothing.
+//! Local backups that other programs made. They have no description file, and their names are not
+//! reliable.
 
 use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::model::backup::Method;
+use crate::model::backup::BackupCreationMethod;
 
-use super::reader::{Content, open_file};
+use super::reader::{BackupContentType, open_decompressed};
 
-/// Every `--target-dir` of mariadb-backup has one of these: before 11.1, and from then on.
+/// Every `--target-dir` of mariadb-backup has one of these files: the first before MariaDB 11.1,
+/// the second since.
 const CHECKPOINT_FILES: [&str; 2] = ["xtrabackup_checkpoints", "mariadb_backup_checkpoints"];
 
 /// Whether mariadb-backup has written this folder.
@@ -32,43 +34,24 @@ pub(super) fn folder_size(folder: &Path) -> io::Result<u64> {
         .sum()
 }
 
-/// How a backup was made, by its first bytes. `None`: it is no backup.
-pub(super) fn method_by_content(path: &Path) -> io::Result<Option<Method>> {
+/// Detects the backup method from the first bytes of a file. Returns `None` if it is not a backup.
+pub(super) fn detect_backup_method(path: &Path) -> io::Result<Option<BackupCreationMethod>> {
     if is_backup_folder(path) {
-        return Ok(Some(Method::Physical));
+        return Ok(Some(BackupCreationMethod::Physical));
     }
-    Ok(method_of_content(open_file(path)?.content))
+
+    Ok(backup_method_for(open_decompressed(path)?.content_type))
 }
 
-pub(super) const fn method_of_content(content: Content) -> Option<Method> {
+pub(super) const fn backup_method_for(content: BackupContentType) -> Option<BackupCreationMethod> {
     match content {
-        Content::Sql => Some(Method::Logical),
-        Content::Mbstream | Content::Tar => Some(Method::Physical),
-        Content::Unknown | Content::Empty => None,
+        BackupContentType::Sql => Some(BackupCreationMethod::Logical),
+        BackupContentType::Mbstream | BackupContentType::Tar => {
+            Some(BackupCreationMethod::Physical)
+        }
+        BackupContentType::Unknown | BackupContentType::Empty => None,
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_content_decides_and_not_the_name() {
-        let folder = tempfile::tempdir().unwrap();
-        let method = |name: &str, content: &[u8]| {
-            fs::write(folder.path().join(name), content).unwrap();
-            method_by_content(&folder.path().join(name)).unwrap()
-        };
-        assert_eq!(method("a.xb", b"DO 1;"), Some(Method::Logical));
-        assert_eq!(method("b.sql", b"XBSTCK01\0"), Some(Method::Physical));
-        assert_eq!(method("c.sql", b"\x89PNG\0"), None);
-
-        assert!(!is_backup_folder(folder.path()));
-        method("xtrabackup_checkpoints", b"1");
-        assert_eq!(
-            method_by_content(folder.path()).unwrap(),
-            Some(Method::Physical)
-        );
-        assert_eq!(folder_size(folder.path()).unwrap(), 20);
-    }
-}
+mod tests;

@@ -1,51 +1,54 @@
-//! Waiting for a Job that makes or restores a backup.
+//! Waits for a Job that makes or restores a backup.
 
 use std::time::Duration;
 
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use crate::api::pod_log::{LogPart, log_end};
-use crate::api::writes::{Denied, Resource, read, read_all, read_labelled};
+use crate::api::pod_log::{LogPart, read_log_tail};
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, read_all_objects, read_labelled_objects, read_object,
+};
 use crate::api::{Api, PodRef};
-use crate::decide::helper::variables::list;
-use crate::decide::schedules::on_demand::MAX_OBJECT_NAME;
-use crate::failure::{Failure, Kind};
+use crate::decide::helper::variables::array_items;
+use crate::decide::schedules::on_demand::MAX_OBJECT_NAME_LENGTH;
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
-use crate::model::job::{JobEnd, is_owned_by};
+use crate::model::job::{JobOutcome, is_owned_by};
 
 /// How long mariadb-operator may take to create a Job.
-pub(super) const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// A pod usually waits a few seconds for its volume.
-const PENDING_GRACE: Duration = Duration::from_secs(20);
-const LOG_LINES: i64 = 4;
+pub(super) const JOB_START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a pod may be pending before this is reported. A pod usually waits a few seconds for its
+/// volume.
+const PENDING_GRACE_PERIOD: Duration = Duration::from_secs(20);
+const REPORTED_LOG_LINES: i64 = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
     #[error("{}", Why::from(.0.clone()))]
-    Api(Denied),
+    Api(ChangeFailure),
     #[error("the Job {job} failed: {reason}")]
     Failed { job: String, reason: String },
     #[error("{0} was deleted")]
     Deleted(String),
-    #[error("mariadb-operator has not begun it within {} s: {}", START_TIMEOUT.as_secs(), .0)]
+    #[error("mariadb-operator has not begun it within {} s: {}", JOB_START_TIMEOUT.as_secs(), .0)]
     NotStarted(String),
     #[error(
-        "the name of a new object has at most {MAX_OBJECT_NAME} characters, because its Jobs get a time stamp"
+        "the name of a new object has at most {MAX_OBJECT_NAME_LENGTH} characters, because its Jobs get a time stamp"
     )]
-    LongName,
+    NameTooLong,
     #[error("the snapshot failed: {0}")]
-    Snapshot(String),
+    SnapshotFailed(String),
     #[error("{object} is for {owner}, and not for {cluster}")]
-    OtherCluster {
+    WrongCluster {
         object: String,
         owner: String,
         cluster: String,
     },
 }
 
-impl From<Denied> for JobError {
-    fn from(denied: Denied) -> Self {
+impl From<ChangeFailure> for JobError {
+    fn from(denied: ChangeFailure) -> Self {
         Self::Api(denied)
     }
 }
@@ -53,68 +56,82 @@ impl From<Denied> for JobError {
 impl From<JobError> for Failure {
     fn from(error: JobError) -> Self {
         let kind = match error {
-            JobError::Api(Denied::Forbidden(_)) => Kind::Forbidden,
-            JobError::LongName => Kind::Usage,
-            _ => Kind::Other,
+            JobError::Api(ChangeFailure::Forbidden(_)) => FailureKind::Forbidden,
+            JobError::NameTooLong => FailureKind::Usage,
+            _ => FailureKind::Other,
         };
         Self::new(kind, error.to_string())
     }
 }
 
-/// A field of the metadata that the API server sets in every object.
-pub(super) fn metadata<'a>(object: &'a Value, field: &str) -> &'a str {
+/// Returns a metadata field that the API server sets in every object, such as `name` or `uid`.
+pub(super) fn metadata_field<'a>(object: &'a Value, field: &str) -> &'a str {
     object["metadata"][field].as_str().unwrap_or_default()
 }
 
-/// The Jobs of one namespace.
+/// Finds and waits for the Jobs of one namespace.
 #[derive(Clone, Copy)]
-pub struct Jobs<'a> {
+pub struct JobClient<'a> {
     pub api: &'a Api,
     pub namespace: &'a str,
     pub check_interval: Duration,
 }
 
-impl Jobs<'_> {
-    /// The object of this name, if there is one and the API server knows its kind.
-    pub async fn find(&self, resource: Resource, name: &str) -> Result<Option<Value>, Denied> {
-        match read(self.api, resource, self.namespace, name).await {
-            Err(Denied::Gone) => Ok(None),
+impl JobClient<'_> {
+    /// Reads an object by name. Returns `None` if it does not exist, or if the API server does not
+    /// know its kind.
+    pub async fn find_object(
+        &self,
+        resource: ResourceKind,
+        name: &str,
+    ) -> Result<Option<Value>, ChangeFailure> {
+        match read_object(self.api, resource, self.namespace, name).await {
+            Err(ChangeFailure::NotFound) => Ok(None),
             found => found.map(Some),
         }
     }
 
-    pub(super) async fn owned_by(&self, owner: &Value) -> Result<Vec<Value>, Denied> {
-        let mut jobs = read_all(self.api, Resource::Jobs, self.namespace).await?;
+    pub(super) async fn list_owned_by(&self, owner: &Value) -> Result<Vec<Value>, ChangeFailure> {
+        let mut jobs = read_all_objects(self.api, ResourceKind::Jobs, self.namespace).await?;
         jobs.retain(|job| is_owned_by(job, owner));
         Ok(jobs)
     }
 
-    /// Waits until the operator has created a Job for `owner` that is not among `earlier`.
+    /// Waits until the operator has created a Job for `owner` that is not among `earlier_jobs`, and
+    /// returns its name.
     pub(super) async fn await_created(
         &self,
-        resource: Resource,
+        resource: ResourceKind,
         owner: &Value,
-        earlier: &[Value],
+        earlier_jobs: &[Value],
     ) -> Result<String, JobError> {
         let is_new = |job: &&Value| {
-            !earlier
+            !earlier_jobs
                 .iter()
-                .any(|old| metadata(old, "uid") == metadata(job, "uid"))
+                .any(|old| metadata_field(old, "uid") == metadata_field(job, "uid"))
         };
-        let began = Instant::now();
-        while began.elapsed() < START_TIMEOUT {
-            if let Some(job) = self.owned_by(owner).await?.iter().find(is_new) {
-                return Ok(metadata(job, "name").to_owned());
+
+        let started_at = Instant::now();
+        while started_at.elapsed() < JOB_START_TIMEOUT {
+            if let Some(job) = self.list_owned_by(owner).await?.iter().find(is_new) {
+                return Ok(metadata_field(job, "name").to_owned());
             }
             sleep(self.check_interval).await;
         }
+
         Err(self.explain_not_started(resource, owner).await)
     }
 
-    pub(super) async fn explain_not_started(&self, resource: Resource, owner: &Value) -> JobError {
-        let current = self.find(resource, metadata(owner, "name")).await;
+    pub(super) async fn explain_not_started(
+        &self,
+        resource: ResourceKind,
+        owner: &Value,
+    ) -> JobError {
+        let current = self
+            .find_object(resource, metadata_field(owner, "name"))
+            .await;
         let message = current.ok().flatten().and_then(|object| {
-            let last = list(&object["status"]["conditions"]).last()?;
+            let last = array_items(&object["status"]["conditions"]).last()?;
             last["message"].as_str().map(str::to_owned)
         });
         JobError::NotStarted(message.unwrap_or_else(|| "it gives no reason".to_owned()))
@@ -127,54 +144,61 @@ impl Jobs<'_> {
         report_progress: &mut impl FnMut(&str),
     ) -> Result<(), JobError> {
         report_progress(&format!("the Job {name} is running"));
-        let began = Instant::now();
+
+        let started_at = Instant::now();
         let mut last_problem = None;
         loop {
-            let job = self.find(Resource::Jobs, name).await?;
+            let job = self.find_object(ResourceKind::Jobs, name).await?;
             let job = job.ok_or_else(|| JobError::Deleted(format!("the Job {name}")))?;
-            let end = JobEnd::of(&job);
-            if end == Some(JobEnd::Succeeded) {
+            let end = JobOutcome::from_job(&job);
+            if end == Some(JobOutcome::Succeeded) {
                 return Ok(());
             }
 
             // Kubernetes may delete the pod, and so its log, when the Job fails.
             let problem = self
-                .pod_problem(&job, began.elapsed() > PENDING_GRACE)
+                .pod_problem(&job, started_at.elapsed() > PENDING_GRACE_PERIOD)
                 .await;
-            if let Some(JobEnd::Failed(of_job)) = end {
+            if let Some(JobOutcome::Failed(job_reason)) = end {
                 let reason = match problem.or(last_problem) {
-                    Some(problem) => format!("{of_job}: {problem}"),
-                    None => of_job,
+                    Some(problem) => format!("{job_reason}: {problem}"),
+                    None => job_reason,
                 };
                 return Err(JobError::Failed {
                     job: name.to_owned(),
                     reason,
                 });
             }
+
             if let Some(problem) = problem.filter(|new| last_problem.as_ref() != Some(new)) {
                 report_progress(&format!("the Job has not succeeded yet: {problem}"));
                 last_problem = Some(problem);
             }
+
             sleep(self.check_interval).await;
         }
     }
 
-    /// Why the newest pod of a Job has failed or, if `is_overdue`, does not start.
+    /// Returns why the newest pod of a Job has failed or, if `is_overdue`, why it does not start.
     async fn pod_problem(&self, job: &Value, is_overdue: bool) -> Option<String> {
-        let selector = format!("controller-uid={}", metadata(job, "uid"));
-        let pods = read_labelled(self.api, Resource::Pods, self.namespace, &selector).await;
+        let selector = format!("controller-uid={}", metadata_field(job, "uid"));
+        let pods =
+            read_labelled_objects(self.api, ResourceKind::Pods, self.namespace, &selector).await;
         let pods = pods.ok()?;
         let Some(pod) = pods
             .iter()
-            .max_by_key(|pod| metadata(pod, "creationTimestamp"))
+            .max_by_key(|pod| metadata_field(pod, "creationTimestamp"))
         else {
-            let name = metadata(job, "name");
-            return (is_overdue && JobEnd::of(job).is_none())
+            let name = metadata_field(job, "name");
+            return (is_overdue && JobOutcome::from_job(job).is_none())
                 .then(|| format!("it has no pod, and `kubectl describe job {name}` shows why"));
         };
+
         let status = &pod["status"];
-        let containers =
-            || list(&status["initContainerStatuses"]).chain(list(&status["containerStatuses"]));
+        let containers = || {
+            array_items(&status["initContainerStatuses"])
+                .chain(array_items(&status["containerStatuses"]))
+        };
 
         let has_failed = |container: &&Value| {
             let exit_code = |state: &str| container[state]["terminated"]["exitCode"].as_i64();
@@ -185,7 +209,7 @@ impl Jobs<'_> {
         if let Some(container) = containers().find(has_failed) {
             let pod = PodRef {
                 namespace: self.namespace.to_owned(),
-                name: metadata(pod, "name").to_owned(),
+                name: metadata_field(pod, "name").to_owned(),
                 container: container["name"].as_str()?.to_owned(),
             };
             let is_running = container["state"]["running"].is_object();
@@ -194,16 +218,18 @@ impl Jobs<'_> {
             } else {
                 LogPart::Latest
             };
-            let log = log_end(self.api, &pod, part, LOG_LINES).await;
+            let log = read_log_tail(self.api, &pod, part, REPORTED_LOG_LINES).await;
             let lines: Vec<&str> = log.known().ok()?.lines().collect();
             return (!lines.is_empty()).then(|| lines.join("; "));
         }
 
-        let unscheduled = list(&status["conditions"]).filter(|it| it["type"] == "PodScheduled");
-        let waiting = containers().map(|container| &container["state"]["waiting"]);
-        let message = unscheduled
-            .chain(waiting)
+        let scheduling_conditions =
+            array_items(&status["conditions"]).filter(|it| it["type"] == "PodScheduled");
+        let waiting_states = containers().map(|container| &container["state"]["waiting"]);
+        let message = scheduling_conditions
+            .chain(waiting_states)
             .find_map(|it| it["message"].as_str());
+
         message.filter(|_| is_overdue).map(str::to_owned)
     }
 }

@@ -5,19 +5,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use memchr::memchr_iter;
 use tokio::sync::mpsc;
 
-use crate::api::feed::{ScriptError, feed};
+use crate::api::feed::{ScriptError, run_script_with_input};
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
-use crate::model::dump::{DumpError, Location, Sql};
+use crate::model::dump::{DumpError, DumpLocation, OutgoingStatement};
 use crate::model::fact::Why;
 use crate::model::sql::split::CLIENT_DELIMITER;
 
-const LOAD: &str = include_str!("loader.sh");
+const LOADER_SCRIPT: &str = include_str!("loader.sh");
 
 /// Statements are sent in batches of at least this size.
-const BATCH_SIZE: usize = 256 << 10;
-/// So many blank lines of a file are sent, too, so that they need no entry in the [`LineMap`].
-const MAX_PADDING: u64 = 8;
+const MIN_BATCH_BYTES: usize = 256 << 10;
+/// Up to this many blank lines of a file are sent too, so that they need no entry in the
+/// [`LineMap`].
+const MAX_PADDING_LINES: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
@@ -26,87 +27,88 @@ pub enum LoadError {
     Rejected {
         code: u32,
         message: String,
-        /// `None`: the statement is not from the file.
-        location: Option<Location>,
+        /// The position in the file. `None` if the statement is not from the file.
+        location: Option<DumpLocation>,
     },
     #[error("the file cannot be read: {0}")]
-    File(#[from] DumpError),
-    /// It is unknown how many statements were run.
+    UnreadableFile(#[from] DumpError),
+    /// The load was interrupted, and it is unknown how many statements were run.
     #[error("{0}")]
     Interrupted(Why),
 }
 
-/// Runs `statements` in one session, up to the first error. They are read on another thread.
-///
-/// # Errors
-/// [`LoadError`].
-pub async fn load(
+/// Runs `statements` in one session, and stops at the first error. The iterator is read on another
+/// thread.
+pub async fn load_statements(
     api: &Api,
     pod: &PodRef,
-    statements: impl Iterator<Item = Result<Sql, DumpError>> + Send + 'static,
+    statements: impl Iterator<Item = Result<OutgoingStatement, DumpError>> + Send + 'static,
 ) -> Result<(), LoadError> {
-    let lines = Arc::new(Mutex::new(LineMap::default()));
+    let line_map = Arc::new(Mutex::new(LineMap::default()));
     let (sender, mut batches) = mpsc::channel(2);
-    let encoder_lines = Arc::clone(&lines);
+    let encoder_line_map = Arc::clone(&line_map);
     std::thread::spawn(move || {
-        if let Err(error) = encode(statements, &encoder_lines, &sender) {
+        if let Err(error) = send_client_input(statements, &encoder_line_map, &sender) {
             let _ = sender.blocking_send(Err(error));
         }
     });
 
-    let script = in_pod::script(api, &[], &[LOAD], "load_statements");
-    match feed(api, pod, &script, &mut batches, in_pod::DONE).await {
+    let script = in_pod::build_sql_script(api, &[], &[LOADER_SCRIPT], "load_statements");
+    match run_script_with_input(api, pod, &script, &mut batches, in_pod::DONE_LINE).await {
         Ok(()) => Ok(()),
         Err(ScriptError::Input(error)) => Err(error.into()),
         Err(ScriptError::Failed { stderr, why }) => {
-            let lines = lines.lock().unwrap_or_else(PoisonError::into_inner);
-            Err(parse_rejection(&stderr, &lines).unwrap_or(LoadError::Interrupted(why)))
+            let line_map = line_map.lock().unwrap_or_else(PoisonError::into_inner);
+            Err(parse_rejection(&stderr, &line_map).unwrap_or(LoadError::Interrupted(why)))
         }
     }
 }
 
-/// Sends the input of the client. Its last statement prints the line that confirms the end.
-fn encode(
-    statements: impl Iterator<Item = Result<Sql, DumpError>>,
-    lines: &Mutex<LineMap>,
+/// Encodes `statements` as input for the `mariadb` client, and sends it in batches. A last
+/// statement prints the line that confirms completion.
+fn send_client_input(
+    statements: impl Iterator<Item = Result<OutgoingStatement, DumpError>>,
+    line_map: &Mutex<LineMap>,
     sender: &mpsc::Sender<Result<Vec<u8>, DumpError>>,
 ) -> Result<(), DumpError> {
     let mut batch = format!("DELIMITER {CLIENT_DELIMITER}\n").into_bytes();
     let mut line = 2;
-    let confirmation = Sql::from(format!("SELECT _binary'{}'", in_pod::DONE));
+    let confirmation = OutgoingStatement::from(format!("SELECT _binary'{}'", in_pod::DONE_LINE));
 
     for statement in statements.chain([Ok(confirmation)]) {
-        let Sql { text, location } = statement?;
-        let mut lines = lines.lock().unwrap_or_else(PoisonError::into_inner);
-        let padding = lines.place(line, location);
-        drop(lines);
+        let OutgoingStatement { text, location } = statement?;
+        let mut line_map = line_map.lock().unwrap_or_else(PoisonError::into_inner);
+        let padding = line_map.record_statement(line, location);
+        drop(line_map);
 
         line += padding + memchr_iter(b'\n', &text).count() as u64 + 1;
         batch.extend((0..padding).map(|_| b'\n'));
         batch.extend(text);
         batch.extend(CLIENT_DELIMITER.bytes().chain(*b"\n"));
-        if batch.len() >= BATCH_SIZE && sender.blocking_send(Ok(batch.split_off(0))).is_err() {
+        if batch.len() >= MIN_BATCH_BYTES && sender.blocking_send(Ok(batch.split_off(0))).is_err() {
             return Ok(());
         }
     }
+
     let _ = sender.blocking_send(Ok(batch));
     Ok(())
 }
 
-/// Translates the lines of the client's input to those of the file. It has an entry wherever the
-/// distance between the two changes.
+/// Maps line numbers of the client's input to line numbers of the dump file. It has an entry
+/// wherever the offset between the two changes.
 #[derive(Default)]
-struct LineMap(Vec<(u64, Option<Location>)>);
+struct LineMap(Vec<(u64, Option<DumpLocation>)>);
 
 impl LineMap {
-    /// Notes a statement that could begin in `line`, and returns how many blank lines precede it.
-    fn place(&mut self, line: u64, location: Option<Location>) -> u64 {
-        let padding = match (self.locate(line), &location) {
+    /// Records a statement that could begin at input line `line`, and returns how many blank lines
+    /// to send before it.
+    fn record_statement(&mut self, line: u64, location: Option<DumpLocation>) -> u64 {
+        let padding = match (self.file_location(line), &location) {
             (None, None) => Some(0),
             (Some(next), Some(wanted)) if next.file == wanted.file => wanted
                 .line
                 .checked_sub(next.line)
-                .filter(|gap| *gap <= MAX_PADDING),
+                .filter(|gap| *gap <= MAX_PADDING_LINES),
             _ => None,
         };
         padding.unwrap_or_else(|| {
@@ -115,20 +117,22 @@ impl LineMap {
         })
     }
 
-    fn locate(&self, line: u64) -> Option<Location> {
+    fn file_location(&self, line: u64) -> Option<DumpLocation> {
         let (first, location) = self.0.iter().rev().find(|(first, _)| *first <= line)?;
-        location.as_ref().map(|location| Location {
+        location.as_ref().map(|location| DumpLocation {
             file: location.file.clone(),
             line: location.line + (line - first),
         })
     }
 }
 
-/// Reads `ERROR 1064 (42000) at line 7: message`. The client's own errors mean a lost connection.
-fn parse_rejection(stderr: &str, lines: &LineMap) -> Option<LoadError> {
-    const CLIENT_ERRORS: std::ops::Range<u32> = 2000..3000;
-    /// The server shuts down, has killed the session, or has left its Galera cluster.
-    const LOST_SERVER: [u32; 4] = [1053, 1317, 1927, 1047];
+/// Parses `ERROR 1064 (42000) at line 7: message`. Returns `None` for errors that mean a lost
+/// connection, such as the client's own.
+fn parse_rejection(stderr: &str, line_map: &LineMap) -> Option<LoadError> {
+    const CLIENT_ERROR_CODES: std::ops::Range<u32> = 2000..3000;
+    /// Error codes for a server that is shutting down, has killed the session, or has left its
+    /// Galera cluster.
+    const SERVER_LOST_CODES: [u32; 4] = [1053, 1317, 1927, 1047];
 
     let error = stderr
         .lines()
@@ -136,47 +140,16 @@ fn parse_rejection(stderr: &str, lines: &LineMap) -> Option<LoadError> {
         .find_map(|it| it.strip_prefix("ERROR "))?;
     let code = error.split_once(' ')?.0.parse().ok()?;
     let (line, message) = error.split_once(" at line ")?.1.split_once(": ")?;
-    let location = lines.locate(line.parse().ok()?);
+    let location = line_map.file_location(line.parse().ok()?);
 
-    (!CLIENT_ERRORS.contains(&code) && !LOST_SERVER.contains(&code)).then(|| LoadError::Rejected {
-        code,
-        message: message.replace(char::is_control, " "),
-        location,
+    (!CLIENT_ERROR_CODES.contains(&code) && !SERVER_LOST_CODES.contains(&code)).then(|| {
+        LoadError::Rejected {
+            code,
+            message: message.replace(char::is_control, " "),
+            location,
+        }
     })
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::dump::DumpReader;
-
-    #[test]
-    fn an_error_names_the_line_of_the_file() {
-        let gap = "\n".repeat(50);
-        let file = format!("-- header\nDO 1; DO\n2;\n\nDO 3;\nDO 4;{gap}DO 5;");
-        let own = Sql::from("SET @own = 1".to_owned());
-        let statements = DumpReader::of_text(file).map(|statement| statement.map(Sql::from));
-        let lines = Mutex::default();
-        let (sender, mut batches) = mpsc::channel(1);
-
-        encode([Ok(own)].into_iter().chain(statements), &lines, &sender).unwrap();
-
-        let input = String::from_utf8(batches.try_recv().unwrap().unwrap()).unwrap();
-        let error_at = |beginning: &str| {
-            let line = input.lines().position(|it| it.starts_with(beginning));
-            let stderr = format!(".\nERROR 1146 (42S02) at line {}: no\n", line.unwrap() + 1);
-            let error = parse_rejection(&stderr, &lines.lock().unwrap());
-            error.unwrap().to_string()
-        };
-        assert_eq!(error_at("SET @own"), "error 1146: no");
-        assert_eq!(error_at("DO 1"), "error 1146 in line 2: no");
-        assert_eq!(error_at("DO 4"), "error 1146 in line 6: no");
-        assert_eq!(error_at("DO 5"), "error 1146 in line 56: no");
-    }
-
-    #[test]
-    fn a_lost_connection_is_not_the_fault_of_the_file() {
-        let stderr = "ERROR 2013 (HY000) at line 9: Lost connection to server during query";
-        assert!(parse_rejection(stderr, &LineMap::default()).is_none());
-    }
-}
+mod tests;

@@ -1,45 +1,43 @@
-//! Backups: made from a server, kept in a [`storage`], tried on a temporary server, and loaded.
+//! Creates backups, keeps them in a [`storage`], tests them on a temporary server, and restores
+//! them.
 
 mod catalog;
-pub mod drill;
-mod drill_input;
 mod dump_script;
 pub mod errant;
 pub mod foreign;
 pub mod job;
 pub mod loader;
 pub mod logs;
-mod make;
-pub mod operated;
+pub mod operator_backup;
 pub mod operator_restore;
-mod order;
+mod physical_restore;
 pub mod reader;
+mod receive;
 mod recompress;
-mod replace;
 pub mod restore;
 pub mod schedule;
 mod schemas;
 pub mod storage;
+mod task;
+pub mod temporary_server;
+mod temporary_server_input;
 
 use jiff::Timestamp;
 
 use crate::process::Clock;
 
 pub use dump_script::DumpOptions;
-pub use make::To;
-use order::Sent;
-pub use order::{Order, contents, events};
-pub use storage::local::remove;
+use task::TransferredBackup;
+pub use task::{BackupTask, read_enabled_events, read_server_contents};
 
-const SEND: &str = include_str!("send.sh");
-const FILES: &str = concat!(
+const SEND_SCRIPT: &str = include_str!("send.sh");
+const FILES_SCRIPT: &str = concat!(
     include_str!("../../decide/helper/folders.sh"),
     include_str!("files.sh")
 );
-const LOAD: &str = include_str!("load.sh");
+const LOAD_SCRIPT: &str = include_str!("load.sh");
 
-/// Now, without its fraction of a second.
-fn second(clock: Clock) -> Timestamp {
+fn now_in_whole_seconds(clock: Clock) -> Timestamp {
     let now = clock.now();
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }

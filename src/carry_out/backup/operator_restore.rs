@@ -4,85 +4,95 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::job::{JobError, Jobs, metadata};
+use super::job::{JobClient, JobError, metadata_field};
 use crate::api::PodRef;
-use crate::api::sql::connection::Connection;
-use crate::api::writes::{Denied, Resource, create, delete};
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::{ChangeFailure, ResourceKind, create_object, delete_object};
 use crate::decide::backup::operator_restore::RestoreRun;
-use crate::model::operator::ApiGroup;
+use crate::model::operator::OperatorApiGroup;
 
 pub struct OperatorRestore<'a> {
-    pub jobs: Jobs<'a>,
-    pub group: ApiGroup,
+    pub jobs: JobClient<'a>,
+    pub group: OperatorApiGroup,
     /// The server that the operator loads into.
     pub primary: PodRef,
 }
 
 impl OperatorRestore<'_> {
-    /// # Errors
-    /// The API server would not accept `object`.
-    pub async fn check(&self, object: &Value) -> Result<(), JobError> {
-        let Jobs { api, namespace, .. } = self.jobs;
-        create(api, Resource::Restores(self.group), namespace, object, true).await?;
+    /// Checks with a dry run that the API server accepts `object`.
+    pub async fn validate(&self, object: &Value) -> Result<(), JobError> {
+        let JobClient { api, namespace, .. } = self.jobs;
+        create_object(
+            api,
+            ResourceKind::Restores(self.group),
+            namespace,
+            object,
+            true,
+        )
+        .await?;
         Ok(())
     }
 
-    /// Creates `object` in place of the `superseded` ones, and waits for its Job. Returns database
-    /// and name of the tables that the primary has created meanwhile.
+    /// Creates `object` in place of the `superseded` ones, and waits for its Job. Returns the
+    /// database and name of each table that the primary has created meanwhile.
     ///
     /// # Errors
-    /// It was not begun, or it failed.
+    /// If the restore was not started, or failed.
     pub async fn run(
         &self,
         object: &Value,
         superseded: &[&RestoreRun],
         mut report_progress: impl FnMut(&str),
     ) -> Result<BTreeSet<(String, String)>, JobError> {
-        let Jobs { api, namespace, .. } = self.jobs;
-        let resource = Resource::Restores(self.group);
-        let clock = self
+        let JobClient { api, namespace, .. } = self.jobs;
+        let resource = ResourceKind::Restores(self.group);
+
+        let server_time = self
             .query("SELECT UNIX_TIMESTAMP()")
             .await?
             .concat()
             .pop()
             .flatten();
-        let began: Option<u64> = clock.and_then(|seconds| seconds.parse().ok());
-        let began = began
-            .ok_or_else(|| Denied::Undone("the primary does not report its time".to_owned()))?;
+        let started_at: Option<u64> = server_time.and_then(|seconds| seconds.parse().ok());
+        let started_at = started_at.ok_or_else(|| {
+            ChangeFailure::NotRun("the primary does not report its time".to_owned())
+        })?;
 
         for run in superseded {
-            match delete(api, resource, namespace, &run.name, &run.uid, false).await {
-                Ok(()) | Err(Denied::Gone) => {}
+            match delete_object(api, resource, namespace, &run.name, &run.uid, false).await {
+                Ok(()) | Err(ChangeFailure::NotFound) => {}
                 Err(denied) => return Err(denied.into()),
             }
         }
-        let object = create(api, resource, namespace, object, false).await?;
+
+        let object = create_object(api, resource, namespace, object, false).await?;
         let job = self.jobs.await_created(resource, &object, &[]).await;
         if let Err(JobError::NotStarted(_)) = job {
-            // It must not replace data at some later time.
-            let (name, uid) = (metadata(&object, "name"), metadata(&object, "uid"));
-            delete(api, resource, namespace, name, uid, false).await?;
+            // A restore that has not started must not replace data at some later time.
+            let name = metadata_field(&object, "name");
+            let uid = metadata_field(&object, "uid");
+            delete_object(api, resource, namespace, name, uid, false).await?;
         }
         self.jobs.await_success(&job?, &mut report_progress).await?;
 
-        // Some storage engines report no time.
+        // Some storage engines report no creation time.
         let created = self
             .query(&format!(
                 "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
-             WHERE CREATE_TIME IS NULL OR UNIX_TIMESTAMP(CREATE_TIME) >= {began} - 1"
+             WHERE CREATE_TIME IS NULL OR UNIX_TIMESTAMP(CREATE_TIME) >= {started_at} - 1"
             ))
             .await?;
-        let names = |row: Vec<Option<String>>| {
+        let parse_table_name = |row: Vec<Option<String>>| {
             let mut fields = row.into_iter().flatten();
             fields.next().zip(fields.next())
         };
-        Ok(created.into_iter().filter_map(names).collect())
+        Ok(created.into_iter().filter_map(parse_table_name).collect())
     }
 
-    async fn query(&self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Denied> {
-        let mut connection = Connection::open(self.jobs.api, &self.primary).await?;
-        let rows = connection.tell(sql).await?;
-        connection.end();
+    async fn query(&self, sql: &str) -> Result<Vec<Vec<Option<String>>>, ChangeFailure> {
+        let mut connection = SqlConnection::open(self.jobs.api, &self.primary).await?;
+        let rows = connection.execute(sql).await?;
+        connection.close();
         Ok(rows)
     }
 }

@@ -1,5 +1,5 @@
-//! Opens a backup file. Its first bytes tell its compression, its format and its encoding; its name
-//! tells nothing.
+//! Opens a backup file. Compression, format and encoding are detected from its first bytes, never
+//! from its name.
 
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek};
@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use zip::ZipArchive;
 
-use crate::model::dump::{Chunks, DumpError, DumpReader};
+use crate::model::dump::{DumpChunks, DumpError, DumpReader};
 
 const CHUNK_SIZE: u64 = 256 << 10;
-/// Enough for the header of a tar archive.
-const HEAD_SIZE: u64 = 512;
-/// Some versions of mariadb-operator compress twice.
+/// How many bytes are read to detect a format: enough for the header of a tar archive.
+const FORMAT_DETECTION_BYTES: u64 = 512;
+/// How many nested layers of compression are accepted. Some versions of mariadb-operator compress
+/// twice.
 const MAX_COMPRESSION_LAYERS: usize = 3;
 /// The largest window of `zstd --long`.
 const MAX_ZSTD_WINDOW_LOG: u32 = 31;
@@ -22,28 +23,28 @@ pub type ByteStream = Box<dyn Read + Send>;
 
 /// What a file contains once it is decompressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Content {
+pub enum BackupContentType {
     /// Text, which may be SQL.
     Sql,
     /// The output of `mariadb-backup --stream`.
     Mbstream,
     Tar,
-    /// No backup.
+    /// Binary data that is not a backup.
     Unknown,
     Empty,
 }
 
 /// The decompressed bytes of a file.
-pub struct Decompressed {
-    pub content: Content,
+pub struct DecompressedFile {
+    pub content_type: BackupContentType,
     pub bytes: ByteStream,
 }
 
-/// Opens a file in gzip, zstd, xz, bzip2 or zip, or one that is not compressed.
+/// Opens a file that is uncompressed, or in gzip, zstd, xz, bzip2 or zip.
 ///
 /// # Errors
-/// It cannot be read, or is a zip archive that does not contain exactly one dump.
-pub fn open_file(path: &Path) -> io::Result<Decompressed> {
+/// If it cannot be read, or is a zip archive that does not contain exactly one dump.
+pub fn open_decompressed(path: &Path) -> io::Result<DecompressedFile> {
     let (head, bytes) = peek_head(Box::new(File::open(path)?))?;
     if is_zip(&head) {
         return decompress(open_zip_entry(File::open(path)?)?);
@@ -51,11 +52,12 @@ pub fn open_file(path: &Path) -> io::Result<Decompressed> {
     decompress(bytes)
 }
 
-/// Decompresses a stream. A zip archive is copied to a temporary file: its index is at its end.
+/// Decompresses a stream. A zip archive is first copied to a temporary file, because its index is
+/// at its end.
 ///
 /// # Errors
-/// As [`open_file`].
-pub fn decompress(mut stream: ByteStream) -> io::Result<Decompressed> {
+/// As for [`open_decompressed`].
+pub fn decompress(mut stream: ByteStream) -> io::Result<DecompressedFile> {
     for _ in 0..=MAX_COMPRESSION_LAYERS {
         let (head, mut bytes) = peek_head(stream)?;
         stream = match head[..] {
@@ -78,50 +80,56 @@ pub fn decompress(mut stream: ByteStream) -> io::Result<Decompressed> {
                 open_zip_entry(copy)?
             }
             _ => {
-                let content = recognise(&head);
-                return Ok(Decompressed { content, bytes });
+                let content_type = detect_content_type(&head);
+                return Ok(DecompressedFile {
+                    content_type,
+                    bytes,
+                });
             }
         };
     }
+
     Err(io::Error::other(format!(
         "it is compressed more than {MAX_COMPRESSION_LAYERS} times"
     )))
 }
 
-/// The statements of a local dump. Its `source` commands may name files in and below its folder.
+/// Reads the statements of a local dump. Its `source` commands may name files in and below its
+/// folder.
 ///
 /// # Errors
-/// It cannot be opened, or contains no SQL.
+/// If the file cannot be opened, or contains no SQL.
 pub fn read_dump(path: &Path) -> Result<DumpReader, DumpError> {
-    let chunks = text_chunks(open_file(path).map_err(unreadable)?)?;
+    let chunks = text_chunks(open_decompressed(path).map_err(unreadable_dump_error)?)?;
     let dump = path.to_owned();
     let open_source = move |name: &str| {
-        let file = resolve_source(&dump, name).map_err(unreadable)?;
-        text_chunks(open_file(&file).map_err(unreadable)?)
+        let file = resolve_source_path(&dump, name).map_err(unreadable_dump_error)?;
+        text_chunks(open_decompressed(&file).map_err(unreadable_dump_error)?)
     };
     Ok(DumpReader::new(chunks).with_sources(Box::new(open_source)))
 }
 
-/// The statements of a stream, such as stdin.
+/// Reads the statements of a dump from a stream, such as stdin.
 ///
 /// # Errors
-/// As [`read_dump`].
+/// As for [`read_dump`].
 pub fn read_dump_stream(stream: ByteStream) -> Result<DumpReader, DumpError> {
-    let chunks = text_chunks(decompress(stream).map_err(unreadable)?)?;
+    let chunks = text_chunks(decompress(stream).map_err(unreadable_dump_error)?)?;
     Ok(DumpReader::new(chunks))
 }
 
-/// The text of a file without its BOM. UTF-16 becomes UTF-8; all other bytes stay as they are.
-fn text_chunks(file: Decompressed) -> Result<Chunks, DumpError> {
-    let other_content = match file.content {
-        Content::Sql | Content::Empty => None,
-        Content::Mbstream => Some("it is a physical backup, not SQL"),
-        Content::Tar => Some("it is a tar archive, not SQL: extract the dump first"),
-        Content::Unknown => {
+/// Returns the text of a file in chunks, without its BOM. UTF-16 becomes UTF-8; all other bytes are
+/// unchanged.
+fn text_chunks(file: DecompressedFile) -> Result<DumpChunks, DumpError> {
+    let rejection = match file.content_type {
+        BackupContentType::Sql | BackupContentType::Empty => None,
+        BackupContentType::Mbstream => Some("it is a physical backup, not SQL"),
+        BackupContentType::Tar => Some("it is a tar archive, not SQL: extract the dump first"),
+        BackupContentType::Unknown => {
             Some("it is neither SQL nor compressed by gzip, zstd, xz, bzip2 or zip")
         }
     };
-    if let Some(reason) = other_content {
+    if let Some(reason) = rejection {
         return Err(DumpError::Unreadable(reason.to_owned()));
     }
 
@@ -134,28 +142,33 @@ fn text_chunks(file: Decompressed) -> Result<Chunks, DumpError> {
         match text.by_ref().take(CHUNK_SIZE).read_to_end(&mut chunk) {
             Ok(0) => None,
             Ok(_) => Some(Ok(chunk)),
-            Err(error) => Some(Err(unreadable(error))),
+            Err(error) => Some(Err(unreadable_dump_error(error))),
         }
     })))
 }
 
-fn recognise(head: &[u8]) -> Content {
-    // The first statement may contain any bytes, but not that early.
+fn detect_content_type(head: &[u8]) -> BackupContentType {
+    // The first statement may contain binary data, but not within the first 16 bytes.
     let is_binary = |byte: &u8| *byte < b' ' && !byte.is_ascii_whitespace();
     match head {
-        [] => Content::Empty,
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Content::Sql,
-        _ if head.starts_with(b"XBSTCK01") => Content::Mbstream,
-        _ if head.get(257..262) == Some(b"ustar") && head[..100].ends_with(&[0]) => Content::Tar,
-        _ if head.iter().take(16).any(is_binary) => Content::Unknown,
-        _ => Content::Sql,
+        [] => BackupContentType::Empty,
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => BackupContentType::Sql,
+        _ if head.starts_with(b"XBSTCK01") => BackupContentType::Mbstream,
+        _ if head.get(257..262) == Some(b"ustar") && head[..100].ends_with(&[0]) => {
+            BackupContentType::Tar
+        }
+        _ if head.iter().take(16).any(is_binary) => BackupContentType::Unknown,
+        _ => BackupContentType::Sql,
     }
 }
 
-/// The first bytes of a stream, and the whole stream.
+/// Returns the first bytes of a stream, and a stream that still begins with them.
 fn peek_head(mut stream: ByteStream) -> io::Result<(Vec<u8>, ByteStream)> {
     let mut head = Vec::new();
-    stream.by_ref().take(HEAD_SIZE).read_to_end(&mut head)?;
+    stream
+        .by_ref()
+        .take(FORMAT_DETECTION_BYTES)
+        .read_to_end(&mut head)?;
     Ok((head.clone(), Box::new(Cursor::new(head).chain(stream))))
 }
 
@@ -163,7 +176,7 @@ fn is_zip(head: &[u8]) -> bool {
     head.starts_with(b"PK\x03\x04")
 }
 
-/// The only file of an archive, or its only `.sql` file.
+/// Opens the only file of a zip archive, or its only `.sql` file.
 fn open_zip_entry(file: File) -> io::Result<ByteStream> {
     let mut archive = ZipArchive::new(BufReader::new(file))?;
     let index = choose_zip_entry(&mut archive)?;
@@ -185,7 +198,8 @@ fn open_zip_entry(file: File) -> io::Result<ByteStream> {
             let _ = sender.send(Err(error));
         }
     });
-    Ok(Box::new(ReceivedChunks {
+
+    Ok(Box::new(ChannelReader {
         receiver,
         current: Cursor::default(),
     }))
@@ -201,6 +215,7 @@ fn choose_zip_entry(archive: &mut ZipArchive<impl Read + Seek>) -> io::Result<us
             files.push((index, name));
         }
     }
+
     if files.len() > 1 {
         files.retain(|(_, name)| name.ends_with(".sql"));
     }
@@ -214,12 +229,12 @@ fn choose_zip_entry(archive: &mut ZipArchive<impl Read + Seek>) -> io::Result<us
     }
 }
 
-struct ReceivedChunks {
+struct ChannelReader {
     receiver: std::sync::mpsc::Receiver<io::Result<Vec<u8>>>,
     current: Cursor<Vec<u8>>,
 }
 
-impl Read for ReceivedChunks {
+impl Read for ChannelReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.current.position() == self.current.get_ref().len() as u64
             && let Ok(chunk) = self.receiver.recv()
@@ -230,8 +245,9 @@ impl Read for ReceivedChunks {
     }
 }
 
-/// A dump from elsewhere must not send any file of this machine to a server.
-fn resolve_source(dump: &Path, name: &str) -> io::Result<PathBuf> {
+/// Resolves the file name of a `source` command, which must be inside the folder of the dump.
+/// Otherwise an untrusted dump could send any file of this machine to a server.
+fn resolve_source_path(dump: &Path, name: &str) -> io::Result<PathBuf> {
     let folder = dump.canonicalize()?.with_file_name("");
     let file = folder.join(name).canonicalize()?;
     if !file.starts_with(&folder) {
@@ -241,7 +257,7 @@ fn resolve_source(dump: &Path, name: &str) -> io::Result<PathBuf> {
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
-fn unreadable(error: io::Error) -> DumpError {
+fn unreadable_dump_error(error: io::Error) -> DumpError {
     DumpError::Unreadable(match error.kind() {
         io::ErrorKind::UnexpectedEof => {
             "it is incomplete: its compressed data ends early".to_owned()
@@ -251,115 +267,4 @@ fn unreadable(error: io::Error) -> DumpError {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::Write as _;
-
-    use super::*;
-
-    const SQL: &[u8] = b"INSERT INTO t VALUES ('\x89PNG\xff');\n";
-
-    fn statements(file: &[u8]) -> Result<Vec<Vec<u8>>, DumpError> {
-        read_dump_stream(Box::new(Cursor::new(file.to_vec())))?
-            .map(|statement| Ok(statement?.text))
-            .collect()
-    }
-
-    fn read_all(mut encoder: impl Read) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        encoder.read_to_end(&mut bytes).unwrap();
-        bytes
-    }
-
-    fn gzip(bytes: &[u8]) -> Vec<u8> {
-        read_all(flate2::read::GzEncoder::new(
-            bytes,
-            flate2::Compression::fast(),
-        ))
-    }
-
-    fn zip(names: &[&str]) -> Vec<u8> {
-        let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
-        for name in names {
-            let options = zip::write::SimpleFileOptions::default();
-            archive.start_file(*name, options).unwrap();
-            archive.write_all(SQL).unwrap();
-        }
-        archive.finish().unwrap().into_inner()
-    }
-
-    fn compressed_files() -> [Vec<u8>; 6] {
-        [
-            gzip(SQL),
-            gzip(&gzip(SQL)),
-            zstd::encode_all(SQL, 1).unwrap(),
-            read_all(liblzma::read::XzEncoder::new(SQL, 1)),
-            read_all(bzip2::read::BzEncoder::new(SQL, bzip2::Compression::fast())),
-            zip(&["README", "shop.sql", "__MACOSX/._shop.sql"]),
-        ]
-    }
-
-    #[test]
-    fn every_compression_gives_the_same_bytes() {
-        for file in compressed_files() {
-            assert_eq!(statements(&file).unwrap(), [&SQL[..SQL.len() - 2]]);
-        }
-        let concatenated = [gzip(SQL), gzip(SQL)].concat();
-        assert_eq!(statements(&concatenated).unwrap().len(), 2);
-    }
-
-    #[test]
-    fn a_compressed_file_without_its_end_is_an_error() {
-        for file in compressed_files() {
-            assert!(statements(&file[..file.len() - 3]).is_err(), "{file:?}");
-        }
-    }
-
-    #[test]
-    fn a_bom_is_removed_and_utf16_is_converted() {
-        let with_bom = [b"\xef\xbb\xbf", SQL].concat();
-        assert_eq!(statements(&with_bom), statements(SQL));
-
-        let text = "\u{feff}DO 'é';\r\n".encode_utf16();
-        for encode in [u16::to_le_bytes, u16::to_be_bytes] {
-            let file: Vec<u8> = text.clone().flat_map(encode).collect();
-            assert_eq!(statements(&file).unwrap(), ["DO 'é'".as_bytes()]);
-        }
-    }
-
-    #[test]
-    fn other_files_are_named_as_what_they_are() {
-        let error = |file: &[u8]| statements(file).unwrap_err().to_string();
-        assert!(error(&gzip(b"XBSTCK01\0P")).contains("physical backup"));
-        assert!(error(b"\x89PNG\r\n\x1a\n").contains("neither SQL nor compressed"));
-        assert!(error(&zip(&["a.sql", "b.sql"])).contains("2 dumps"));
-    }
-
-    #[test]
-    fn source_reads_only_files_beside_the_dump() {
-        let root = tempfile::tempdir().unwrap();
-        let folder = root.path().join("dump");
-        std::fs::create_dir(&folder).unwrap();
-        std::fs::write(root.path().join("other.sql"), "DO 0;").unwrap();
-        std::fs::write(folder.join("rows.dump"), "\nDO 1;").unwrap();
-        let read = |text: &str| {
-            std::fs::write(folder.join("main.sql"), text).unwrap();
-            read_dump(&folder.join("main.sql"))
-                .unwrap()
-                .map(|statement| statement.map(|it| it.location.to_string()))
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(|error| error.to_string())
-        };
-
-        assert_eq!(
-            read("source rows.dump ;\nDO 2;").unwrap(),
-            ["line 2 of rows.dump", "line 2"]
-        );
-        for (text, reason) in [
-            ("source ../other.sql", "outside of the folder"),
-            ("source main.sql", "nested more than 16 deep"),
-            ("/*M!999999\\- sandbox */\nsource rows.dump", "sandbox line"),
-        ] {
-            assert!(read(text).unwrap_err().contains(reason), "{text}");
-        }
-    }
-}
+mod tests;

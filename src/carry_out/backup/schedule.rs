@@ -1,37 +1,39 @@
-//! Reading and changing the objects of a backup schedule.
+//! Reads and changes the objects of a backup schedule.
 
 use std::time::Duration;
 
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::job::{JobError, Jobs, metadata};
-use super::operated::Description;
-use crate::api::writes::{Denied, Resource, create, delete, patch};
-use crate::decide::schedules::{
-    ObjectChange, ScheduleName, job_from_cron_job, manual_job_name, object_reference,
-    update_operations,
+use super::job::{JobClient, JobError, metadata_field};
+use super::operator_backup::OperatorBackupRequest;
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, apply_json_patch, create_object, delete_object,
 };
-use crate::failure::{Failure, Kind};
+use crate::decide::schedules::{
+    ScheduleName, ScheduleObjectChange, build_update_patch, job_from_cron_job, manual_job_name,
+    object_reference,
+};
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::names::Target;
-use crate::model::operator::{ApiGroup, BackupKind};
+use crate::model::operator::{BackupKind, OperatorApiGroup};
 
 const GARBAGE_COLLECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {verb} {object}: {}", Why::from(denied.clone()))]
-pub struct ChangeError {
+pub struct ScheduleChangeError {
     verb: &'static str,
     object: String,
-    denied: Denied,
+    denied: ChangeFailure,
 }
 
-impl From<ChangeError> for Failure {
-    fn from(error: ChangeError) -> Self {
+impl From<ScheduleChangeError> for Failure {
+    fn from(error: ScheduleChangeError) -> Self {
         let kind = match error.denied {
-            Denied::Forbidden(_) => Kind::Forbidden,
-            _ => Kind::Other,
+            ChangeFailure::Forbidden(_) => FailureKind::Forbidden,
+            _ => FailureKind::Other,
         };
         Self::new(kind, error.to_string())
     }
@@ -39,45 +41,46 @@ impl From<ChangeError> for Failure {
 
 /// The objects of one schedule of one cluster.
 pub struct ScheduleObjects<'a> {
-    pub jobs: Jobs<'a>,
+    pub jobs: JobClient<'a>,
     pub target: &'a Target,
     pub name: &'a ScheduleName,
-    /// Of the operator that manages the cluster.
-    pub group: Option<ApiGroup>,
+    /// The API group of the operator that manages the cluster, if one does.
+    pub operator_group: Option<OperatorApiGroup>,
 }
 
 impl ScheduleObjects<'_> {
-    /// Every object that has one of the names of the schedule.
-    ///
-    /// # Errors
-    /// One of them cannot be read.
+    /// Reads every object that has one of the names of the schedule.
     pub async fn read_existing(&self) -> Result<Vec<Value>, JobError> {
         let name = self.name.to_string();
         let mut candidates = vec![
-            (Resource::CronJobs, self.name.of_logs()),
-            (Resource::CronJobs, name.clone()),
-            (Resource::ConfigMaps, name.clone()),
+            (ResourceKind::CronJobs, self.name.logs_cron_job_name()),
+            (ResourceKind::CronJobs, name.clone()),
+            (ResourceKind::ConfigMaps, name.clone()),
         ];
-        for kind in [BackupKind::Logical, BackupKind::Physical] {
-            let resource = self.group.map(|group| Resource::Backups(group, kind));
-            candidates.extend(resource.map(|resource| (resource, name.clone())));
+        if let Some(group) = self.operator_group {
+            for kind in [BackupKind::Logical, BackupKind::Physical] {
+                candidates.push((ResourceKind::Backups(group, kind), name.clone()));
+            }
         }
 
         let mut existing = Vec::new();
         for (resource, name) in candidates {
-            existing.extend(self.jobs.find(resource, &name).await?);
+            existing.extend(self.jobs.find_object(resource, &name).await?);
         }
+
         Ok(existing)
     }
 
-    /// Makes the changes in their order. With `dry_run`, the API server only checks them.
-    ///
-    /// # Errors
-    /// The first change that fails.
-    pub async fn apply(&self, changes: &[ObjectChange], dry_run: bool) -> Result<(), ChangeError> {
+    /// Applies the changes in order, and stops at the first that fails. With `dry_run`, the API
+    /// server only validates them.
+    pub async fn apply(
+        &self,
+        changes: &[ScheduleObjectChange],
+        dry_run: bool,
+    ) -> Result<(), ScheduleChangeError> {
         for change in changes {
             let applied = self.apply_change(change, dry_run).await;
-            applied.map_err(|denied| ChangeError {
+            applied.map_err(|denied| ScheduleChangeError {
                 verb: change.verb(),
                 object: object_reference(change.object()),
                 denied,
@@ -86,49 +89,63 @@ impl ScheduleObjects<'_> {
         Ok(())
     }
 
-    async fn apply_change(&self, change: &ObjectChange, dry_run: bool) -> Result<(), Denied> {
-        let Jobs { api, namespace, .. } = self.jobs;
+    async fn apply_change(
+        &self,
+        change: &ScheduleObjectChange,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let JobClient { api, namespace, .. } = self.jobs;
         let resource = self.resource_of(change.object());
-        let name = metadata(change.object(), "name");
+        let name = metadata_field(change.object(), "name");
 
-        if let ObjectChange::Delete(existing) | ObjectChange::Replace { existing, .. } = change {
-            match delete(
+        if let ScheduleObjectChange::Delete(existing)
+        | ScheduleObjectChange::Replace { existing, .. } = change
+        {
+            match delete_object(
                 api,
                 resource,
                 namespace,
                 name,
-                metadata(existing, "uid"),
+                metadata_field(existing, "uid"),
                 dry_run,
             )
             .await
             {
-                Ok(()) | Err(Denied::Gone) => {}
+                Ok(()) | Err(ChangeFailure::NotFound) => {}
                 Err(denied) => return Err(denied),
             }
         }
+
         match change {
-            ObjectChange::Delete(_) => Ok(()),
-            ObjectChange::Update { existing, wanted } => {
-                let operations = update_operations(existing, wanted);
-                patch(api, resource, namespace, name, &operations, dry_run)
+            ScheduleObjectChange::Delete(_) => Ok(()),
+            ScheduleObjectChange::Update { existing, wanted } => {
+                let operations = build_update_patch(existing, wanted);
+                apply_json_patch(api, resource, namespace, name, &operations, dry_run)
                     .await
                     .map(drop)
             }
-            ObjectChange::Create(wanted) | ObjectChange::Replace { wanted, .. } => {
-                self.create_when_free(wanted, dry_run).await
+            ScheduleObjectChange::Create(wanted) | ScheduleObjectChange::Replace { wanted, .. } => {
+                self.create_when_name_is_free(wanted, dry_run).await
             }
         }
     }
 
-    /// The name may still belong to an object whose owner was just deleted.
-    async fn create_when_free(&self, object: &Value, dry_run: bool) -> Result<(), Denied> {
-        let Jobs { api, namespace, .. } = self.jobs;
-        let began = Instant::now();
+    /// Creates an object, and retries while its name is taken. The name may still belong to an
+    /// object whose owner was just deleted.
+    async fn create_when_name_is_free(
+        &self,
+        object: &Value,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let JobClient { api, namespace, .. } = self.jobs;
+        let started_at = Instant::now();
         loop {
-            match create(api, self.resource_of(object), namespace, object, dry_run).await {
+            match create_object(api, self.resource_of(object), namespace, object, dry_run).await {
                 // Admission has accepted it, and the deletion before it was a dry run, too.
-                Err(Denied::Exists) if dry_run => return Ok(()),
-                Err(Denied::Exists) if began.elapsed() < GARBAGE_COLLECTION_TIMEOUT => {
+                Err(ChangeFailure::AlreadyExists) if dry_run => return Ok(()),
+                Err(ChangeFailure::AlreadyExists)
+                    if started_at.elapsed() < GARBAGE_COLLECTION_TIMEOUT =>
+                {
                     sleep(self.jobs.check_interval).await;
                 }
                 created => return created.map(drop),
@@ -136,54 +153,58 @@ impl ScheduleObjects<'_> {
         }
     }
 
-    fn resource_of(&self, object: &Value) -> Resource {
-        match (object["kind"].as_str(), self.group) {
-            (Some("Backup"), Some(group)) => Resource::Backups(group, BackupKind::Logical),
-            (Some("PhysicalBackup"), Some(group)) => Resource::Backups(group, BackupKind::Physical),
-            (Some("ConfigMap"), _) => Resource::ConfigMaps,
-            (Some("PersistentVolumeClaim"), _) => Resource::Claims,
-            _ => Resource::CronJobs,
+    fn resource_of(&self, object: &Value) -> ResourceKind {
+        match (object["kind"].as_str(), self.operator_group) {
+            (Some("Backup"), Some(group)) => ResourceKind::Backups(group, BackupKind::Logical),
+            (Some("PhysicalBackup"), Some(group)) => {
+                ResourceKind::Backups(group, BackupKind::Physical)
+            }
+            (Some("ConfigMap"), _) => ResourceKind::ConfigMaps,
+            (Some("PersistentVolumeClaim"), _) => ResourceKind::Claims,
+            _ => ResourceKind::CronJobs,
         }
     }
 
-    /// Makes a backup as the schedule would, and returns the name of its Job. `object`: the manifest
-    /// that makes the backups.
+    /// Makes a backup as the schedule would, and returns the name of its Job. `object` is the
+    /// manifest that makes the backups.
     ///
     /// # Errors
-    /// It was not begun, or it failed.
+    /// If the backup was not started, or failed.
     pub async fn run_now(
         &self,
         object: &Value,
-        stamp: &str,
+        timestamp: &str,
         mut report_progress: impl FnMut(&str),
     ) -> Result<Option<String>, JobError> {
-        let Jobs { api, namespace, .. } = self.jobs;
+        let JobClient { api, namespace, .. } = self.jobs;
         let name = self.name.as_str();
-        if let Resource::Backups(group, kind) = self.resource_of(object) {
+
+        if let ResourceKind::Backups(group, kind) = self.resource_of(object) {
             let target = self.target;
-            let object = Description {
+            let backup_request = OperatorBackupRequest {
                 api,
                 group,
                 kind,
                 target,
                 name,
             };
-            return object
-                .run(stamp, self.jobs.check_interval, report_progress)
+            return backup_request
+                .run(timestamp, self.jobs.check_interval, report_progress)
                 .await;
         }
 
-        let cron_job = self.jobs.find(Resource::CronJobs, name).await?;
+        let cron_job = self.jobs.find_object(ResourceKind::CronJobs, name).await?;
         let cron_job = cron_job.ok_or_else(|| JobError::Deleted(format!("the CronJob {name}")))?;
-        let job = manual_job_name(name, stamp);
-        create(
+        let job = manual_job_name(name, timestamp);
+        create_object(
             api,
-            Resource::Jobs,
+            ResourceKind::Jobs,
             namespace,
             &job_from_cron_job(&cron_job, &job),
             false,
         )
         .await?;
+
         self.jobs.await_success(&job, &mut report_progress).await?;
         Ok(Some(job))
     }

@@ -1,25 +1,25 @@
-//! The databases of a server. It reports every folder of its data directory as a schema, also
-//! those that are no databases, such as `lost+found`.
+//! Lists the databases of a server. A server reports every folder of its data directory as a
+//! schema, including folders that are not databases, such as `lost+found`.
 
 use std::time::Duration;
 
-use crate::api::writes::Denied;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
-use crate::carry_out::server::Connection;
+use crate::carry_out::server::SqlConnection;
 use crate::decide::helper::FOLDER_FUNCTIONS;
-use crate::model::backup::{Database, is_database_name, is_own};
+use crate::model::backup::{Database, is_builtin_database, is_database_name};
 
-/// Name, number of tables without views, and size of every schema.
-const SCHEMAS: &str = "SELECT s.SCHEMA_NAME, COUNT(t.TABLE_NAME), COALESCE(SUM(t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA s LEFT JOIN \
+/// Selects the name, the number of tables (without views) and the size of every schema.
+const SCHEMAS_QUERY: &str = "SELECT s.SCHEMA_NAME, COUNT(t.TABLE_NAME), COALESCE(SUM(t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA s LEFT JOIN \
                        information_schema.TABLES t ON t.TABLE_SCHEMA = s.SCHEMA_NAME AND t.TABLE_TYPE <> 'VIEW' \
                        GROUP BY s.SCHEMA_NAME ORDER BY s.SCHEMA_NAME";
 
-/// The schemas that contain objects which have no files of their own.
-const SCHEMAS_WITH_PROGRAMS: &str = "SELECT ROUTINE_SCHEMA FROM information_schema.ROUTINES \
+/// Selects the schemas that contain routines or events, which have no files of their own.
+const SCHEMAS_WITH_PROGRAMS_QUERY: &str = "SELECT ROUTINE_SCHEMA FROM information_schema.ROUTINES \
                                      UNION SELECT EVENT_SCHEMA FROM information_schema.EVENTS";
 
-const PRINT_FOREIGN_FOLDERS: &str = r#"for folder in "$datadir"/*; do
+const PRINT_FOREIGN_FOLDERS_SCRIPT: &str = r#"for folder in "$datadir"/*; do
   ! is_foreign_folder "$folder" || printf '%s\n' "${folder##*/}"
 done
 echo "$done""#;
@@ -27,28 +27,29 @@ echo "$done""#;
 const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a server reports as its schemas.
-pub(super) struct Schemas {
+pub(super) struct ServerSchemas {
     pub databases: Vec<Database>,
-    /// Folders that are no databases, although their names could be those of one. `DROP DATABASE`
-    /// would delete some of their files, and then fail.
+    /// Folders that are not databases, although their names are valid database names. `DROP
+    /// DATABASE` would delete some of their files, and then fail.
     pub foreign_folders: Vec<String>,
 }
 
-impl Schemas {
+impl ServerSchemas {
     pub(super) async fn read(
         api: &Api,
         pod: &PodRef,
-        connection: &mut Connection,
-    ) -> Result<Self, Denied> {
-        let rows = connection.tell(SCHEMAS).await?;
+        connection: &mut SqlConnection,
+    ) -> Result<Self, ChangeFailure> {
+        let rows = connection.execute(SCHEMAS_QUERY).await?;
         let schemas: Option<Vec<Database>> = rows.into_iter().map(parse_schema).collect();
-        let mut databases = schemas
-            .ok_or_else(|| Denied::Lost("the list of databases is not readable".to_owned()))?;
+        let mut databases = schemas.ok_or_else(|| {
+            ChangeFailure::OutcomeUnknown("the list of databases is not readable".to_owned())
+        })?;
         databases.retain(|database| is_database_name(&database.name));
 
         let mut foreign_folders: Vec<String> = databases
             .iter()
-            .filter(|database| database.tables == 0 && !is_own(&database.name))
+            .filter(|database| database.tables == 0 && !is_builtin_database(&database.name))
             .map(|database| database.name.clone())
             .collect();
         if !foreign_folders.is_empty() {
@@ -56,7 +57,10 @@ impl Schemas {
             foreign_folders.retain(|name| listing.lines().any(|folder| folder == name));
         }
         if !foreign_folders.is_empty() {
-            let with_programs = connection.tell(SCHEMAS_WITH_PROGRAMS).await?.concat();
+            let with_programs = connection
+                .execute(SCHEMAS_WITH_PROGRAMS_QUERY)
+                .await?
+                .concat();
             foreign_folders
                 .retain(|name| !with_programs.iter().flatten().any(|schema| schema == name));
         }
@@ -84,28 +88,31 @@ fn parse_schema(row: Vec<Option<String>>) -> Option<Database> {
     })
 }
 
-/// The names of the folders in the data directory that are no databases, one per line.
+/// Returns the names of the folders in the data directory that are not databases, one per line.
 async fn list_foreign_folders(
     api: &Api,
     pod: &PodRef,
-    connection: &mut Connection,
-) -> Result<String, Denied> {
+    connection: &mut SqlConnection,
+) -> Result<String, ChangeFailure> {
     let datadir = connection
-        .tell("SELECT @@datadir")
+        .execute("SELECT @@datadir")
         .await?
         .concat()
         .pop()
         .flatten();
-    let datadir = datadir
-        .ok_or_else(|| Denied::Lost("the server does not report its data directory".to_owned()))?;
+    let datadir = datadir.ok_or_else(|| {
+        ChangeFailure::OutcomeUnknown("the server does not report its data directory".to_owned())
+    })?;
 
-    let script = in_pod::plain_script(
+    let script = in_pod::build_plain_script(
         &[("datadir", &datadir)],
         &[FOLDER_FUNCTIONS],
-        PRINT_FOREIGN_FOLDERS,
+        PRINT_FOREIGN_FOLDERS_SCRIPT,
     );
-    let listing = in_pod::run(api, pod, script.as_bytes(), LISTING_TIMEOUT)
+    let listing = in_pod::run_script(api, pod, script.as_bytes(), LISTING_TIMEOUT)
         .await
-        .map_err(|broken| broken.denied(&format!("listing {datadir} in {}", pod.name)))?;
+        .map_err(|error| {
+            error.into_change_failure(&format!("listing {datadir} in {}", pod.name))
+        })?;
     Ok(String::from_utf8_lossy(&listing).into_owned())
 }

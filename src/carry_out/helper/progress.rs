@@ -2,42 +2,43 @@
 
 use serde_json::Value;
 
-use crate::decide::helper::CONTAINER;
+use crate::decide::helper::HELPER_CONTAINER;
 use crate::model::kubernetes::{ContainerState, Pod};
 
 /// The state of a helper pod.
-pub(super) enum HelperProgress {
-    Waits(String),
-    Runs,
+pub(super) enum HelperPodState {
+    Pending(String),
+    Running,
     Ended,
-    /// It will not start, however long one waits.
-    Fails(String),
+    /// The pod will never start, for this reason.
+    CannotStart(String),
 }
 
-pub(super) fn progress(pod: &Pod) -> HelperProgress {
-    if let Some(init) = pod.blocking_init_container(CONTAINER) {
+pub(super) fn helper_pod_state(pod: &Pod) -> HelperPodState {
+    if let Some(init) = pod.blocking_init_container(HELPER_CONTAINER) {
         return match init.failed_exit_code() {
-            Some(_) => HelperProgress::Fails(init.describe_as_init()),
-            None => HelperProgress::Waits(init.describe_as_init()),
+            Some(_) => HelperPodState::CannotStart(init.describe_as_init()),
+            None => HelperPodState::Pending(init.describe_as_init()),
         };
     }
+
     let state = pod
         .containers
         .iter()
-        .find(|container| container.name == CONTAINER)
+        .find(|container| container.name == HELPER_CONTAINER)
         .map(|container| &container.state);
     match state {
-        Some(ContainerState::Running { .. }) => HelperProgress::Runs,
+        Some(ContainerState::Running { .. }) => HelperPodState::Running,
         Some(ContainerState::Terminated(end))
             if ["StartError", "ContainerCannotRun"].contains(&end.reason.as_str()) =>
         {
-            HelperProgress::Fails(format!(
+            HelperPodState::CannotStart(format!(
                 "its command cannot be run in this image ({})",
                 end.reason
             ))
         }
-        Some(ContainerState::Terminated(_)) => HelperProgress::Ended,
-        _ if matches!(pod.phase.as_str(), "Failed" | "Succeeded") => HelperProgress::Ended,
+        Some(ContainerState::Terminated(_)) => HelperPodState::Ended,
+        _ if matches!(pod.phase.as_str(), "Failed" | "Succeeded") => HelperPodState::Ended,
         Some(ContainerState::Waiting { reason, message })
             if [
                 "ImagePullBackOff",
@@ -47,43 +48,46 @@ pub(super) fn progress(pod: &Pod) -> HelperProgress {
             ]
             .contains(&reason.as_str()) =>
         {
-            HelperProgress::Fails(format!("{reason} ({message})"))
+            HelperPodState::CannotStart(format!("{reason} ({message})"))
         }
         Some(ContainerState::Waiting { reason, message }) if message.is_empty() => {
-            HelperProgress::Waits(reason.clone())
+            HelperPodState::Pending(reason.clone())
         }
         Some(ContainerState::Waiting { reason, message }) => {
-            HelperProgress::Waits(format!("{reason} ({message})"))
+            HelperPodState::Pending(format!("{reason} ({message})"))
         }
-        _ => HelperProgress::Waits(
-            pod.unscheduled
+        _ => HelperPodState::Pending(
+            pod.unscheduled_reason
                 .clone()
                 .unwrap_or_else(|| "its node has not reported its state yet".to_owned()),
         ),
     }
 }
 
-/// Whether the only reason of the scheduler is that the volume is on a node that is missing (in its words up to 1.34). With other reasons
-/// the pod may still start: a node that is full, tainted or cordoned becomes available again.
-pub(super) fn is_nodeless(unscheduled: &str) -> bool {
-    let says = |reason: &str| {
+/// Whether the scheduler's only objection is that the volume is on a missing node (by its messages
+/// up to 1.34). With other reasons the pod may still start: a node that is full, tainted or
+/// cordoned becomes available again.
+pub(super) fn is_volume_node_missing(unscheduled: &str) -> bool {
+    let is_volume_conflict = |reason: &str| {
         [
             "volume node affinity conflict",
             "PersistentVolume's node affinity",
         ]
         .iter()
-        .any(|words| reason.contains(words))
+        .any(|phrase| reason.contains(phrase))
     };
-    // `0/3 nodes are available: 1 Insufficient memory, 2 node(s) didn't match ….`, and what preemption would do after that.
+
+    // `0/3 nodes are available: 1 Insufficient memory, 2 node(s) didn't match ….`, and what
+    // preemption would do after that.
     let reasons = unscheduled
         .split_once(" nodes are available: ")
         .map_or(unscheduled, |(_, reasons)| reasons);
     let reasons = reasons.split(". ").next().unwrap_or_default();
-    reasons.split(", ").all(says)
+    reasons.split(", ").all(is_volume_conflict)
 }
 
-/// Whether a Job has come to its end, good or bad.
-pub(super) fn has_ended(job: &Value) -> bool {
+/// Whether a Job has completed or failed.
+pub(super) fn has_job_ended(job: &Value) -> bool {
     let conditions = job["status"]["conditions"].as_array();
     conditions.into_iter().flatten().any(|condition| {
         condition["status"] == "True"

@@ -1,82 +1,90 @@
-//! Runs the start program of the StatefulSet without its data: whether the bootstrap switch would reach the server.
+//! Runs the start program of the StatefulSet without its data, to test whether the bootstrap option
+//! would reach the server.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::decide::helper::switch::reached;
-use crate::decide::helper::{CONTAINER, Helper, TrialResult};
+use crate::decide::helper::server_option::check_option_reached_server;
+use crate::decide::helper::{HELPER_CONTAINER, Helper, TrialResult};
 use crate::model::fact::{Fact, Why};
 
-use super::progress::{HelperProgress, progress};
-use super::{CreatedJob, Helpers, START_LIMIT, unread};
+use super::progress::{HelperPodState, helper_pod_state};
+use super::{CreatedJob, HelperRunner, START_TIMEOUT, why_from_failure};
 
 /// How long a start program may take to start its server.
-const TRIAL_LIMIT: Duration = Duration::from_secs(60);
+const TRIAL_START_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Helpers<'_> {
-    /// Runs the start program once, and watches its log until it shows whether the server got the option.
-    ///
-    /// # Errors
-    /// The result is unknown.
-    pub async fn try_start(&self, helper: &Helper) -> Result<TrialResult, Why> {
-        let made = self.make(helper).await?;
-        let trial = self.watch_trial(&made).await;
-        // It has no data.
-        self.dismiss(&made).await;
+impl HelperRunner<'_> {
+    /// Runs the start program once, and watches its log until it shows whether the server got the
+    /// option. Fails only if the result is unknown.
+    pub async fn run_trial_start(&self, helper: &Helper) -> Result<TrialResult, Why> {
+        let created_job = self.create_job(helper).await?;
+        let trial = self.watch_trial(&created_job).await;
+        // The pod mounts no data, so there is no need to wait for its removal.
+        self.remove_without_waiting(&created_job).await;
         trial
     }
 
-    async fn watch_trial(&self, made: &CreatedJob) -> Result<TrialResult, Why> {
-        let (began, mut ran) = (Instant::now(), None);
+    async fn watch_trial(&self, created_job: &CreatedJob) -> Result<TrialResult, Why> {
+        let started_at = Instant::now();
+        let mut running_since = None;
         loop {
-            let pod = self.pod_of(made).await.map_err(unread)?;
+            let pod = self
+                .find_job_pod(created_job)
+                .await
+                .map_err(why_from_failure)?;
             let state = pod.as_ref().map_or(
-                HelperProgress::Waits("its pod was not created yet".to_owned()),
-                progress,
+                HelperPodState::Pending("its pod was not created yet".to_owned()),
+                helper_pod_state,
             );
+
             match (state, pod) {
-                (HelperProgress::Fails(why), Some(pod))
-                    if pod.blocking_init_container(CONTAINER).is_some() =>
+                (HelperPodState::CannotStart(why), Some(pod))
+                    if pod.blocking_init_container(HELPER_CONTAINER).is_some() =>
                 {
                     return Ok(TrialResult::InitFailed(
-                        why + &self.init_log(Some(&pod)).await,
+                        why + &self.describe_init_log(Some(&pod)).await,
                     ));
                 }
-                (HelperProgress::Fails(why), _) => return Ok(TrialResult::Missed(why)),
-                (HelperProgress::Waits(why), pod) if began.elapsed() >= START_LIMIT => {
-                    return Ok(TrialResult::Unclear(
-                        why + &self.init_log(pod.as_ref()).await,
+                (HelperPodState::CannotStart(why), _) => {
+                    return Ok(TrialResult::OptionNotRead(why));
+                }
+                (HelperPodState::Pending(why), pod) if started_at.elapsed() >= START_TIMEOUT => {
+                    return Ok(TrialResult::Inconclusive(
+                        why + &self.describe_init_log(pod.as_ref()).await,
                     ));
                 }
-                (HelperProgress::Waits(_), _) | (_, None) => {}
+                (HelperPodState::Pending(_), _) | (_, None) => {}
                 (state, Some(pod)) => {
-                    let log = match self.log(pod).await {
+                    let log = match self.read_log(pod).await {
                         Fact::Known(log) => log,
                         Fact::Unknown(why @ Why::Forbidden(_)) => return Err(why),
                         Fact::Unknown(_) => String::new(),
                     };
-                    if let Some(reached) = reached(&log) {
-                        return Ok(
-                            reached.map_or_else(TrialResult::Missed, |()| TrialResult::Reached)
-                        );
+                    if let Some(reached) = check_option_reached_server(&log) {
+                        return Ok(reached.map_or_else(TrialResult::OptionNotRead, |()| {
+                            TrialResult::OptionRead
+                        }));
                     }
-                    let since: &mut Instant = ran.get_or_insert_with(Instant::now);
-                    let limit = if matches!(state, HelperProgress::Ended) {
-                        self.check
+
+                    let since: &mut Instant = running_since.get_or_insert_with(Instant::now);
+                    let limit = if matches!(state, HelperPodState::Ended) {
+                        self.check_interval
                     } else {
-                        TRIAL_LIMIT
+                        TRIAL_START_TIMEOUT
                     };
                     if since.elapsed() > limit {
-                        let said = log.lines().map(str::trim).rfind(|line| !line.is_empty());
-                        return Ok(TrialResult::Unclear(said.map_or_else(
+                        let last_line = log.lines().map(str::trim).rfind(|line| !line.is_empty());
+                        return Ok(TrialResult::Inconclusive(last_line.map_or_else(
                             || "no output".to_owned(),
-                            |said| format!("last output: {said}"),
+                            |last_line| format!("last output: {last_line}"),
                         )));
                     }
                 }
             }
-            sleep(self.check).await;
+
+            sleep(self.check_interval).await;
         }
     }
 }

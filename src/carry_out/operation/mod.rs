@@ -1,9 +1,10 @@
-//! The loop of every operation: check, decide, begin (compare-and-swap), act, check.
+//! The loop that runs every operation: check the cluster, decide, record the next step in the
+//! journal (compare-and-swap), carry it out, and check again.
 
-mod progress;
-mod several;
+mod loop_state;
+mod parallel_steps;
+mod primary_switch;
 mod steps;
-mod switch;
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -11,66 +12,67 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::decide::operation::action::Checks;
-use crate::decide::operation::bootstrap::bootstrap_name;
-use crate::decide::operation::goal::Goal;
-use crate::decide::operation::journal::{Operation, Outcome};
-use crate::decide::operation::manager::steering;
+use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::manager::settings;
+use crate::decide::operation::plan::action::RequiredChecks;
+use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::primary_move::needs_logs;
-use crate::decide::operation::task::Task;
-use crate::failure::{Failure, Kind};
+use crate::decide::operation::primary::primary_move::needs_binlog_start;
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
-use crate::model::galera::Groups;
+use crate::model::galera::GaleraComponents;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::process::Pace;
 
-use super::journal::Held;
+use super::journal::JournalHandle;
 use super::server::READ_ONLY_DELAY;
-use progress::{Conclusion, StepProgress};
-use steps::{ATTEMPTS, begin, leave, unwritten};
+use loop_state::{CheckConclusion, OperationLoopState};
+use steps::{MAX_STEP_ATTEMPTS, end_for_journal_error, record_step_start, release_lock};
 
-/// Progress of an operation.
+/// A progress report from a running operation.
 pub enum OperationEvent<'a> {
-    /// A step begins; with its number and how many there are in all.
-    Begins {
+    /// A step begins. It is step `number` of `total`.
+    StepStarted {
         number: usize,
         total: usize,
         step: &'a Step,
     },
-    Waits {
+    Waiting {
         why: &'a str,
     },
-    /// A write has failed and is tried again: the reason.
-    Again {
+    /// A write has failed for this reason, and is tried again.
+    Retrying {
         why: &'a str,
     },
-    /// A request to stop was received: it takes effect after this step.
-    WillStop,
+    /// A request to stop was received. It takes effect after the current step.
+    StopRequested,
 }
 
-/// How it ended.
+/// How the operation loop ended.
 pub enum OperationEnd {
     Done {
-        seen: Box<Snapshot>,
+        snapshot: Box<Snapshot>,
         /// Additional messages for the user.
         remarks: Vec<String>,
     },
-    /// Between two steps, on request.
+    /// The operation stopped between two steps, on request.
     Stopped {
-        after: Option<String>,
+        after_step: Option<String>,
     },
-    /// One member is bootstrapped, and no Service sends clients to it until the user has checked it and resumes the operation.
-    OnHold {
+    /// One member is bootstrapped. No Service sends clients to it until the user has checked its
+    /// data and resumes the operation.
+    PausedForDataCheck {
         bootstrap_node: Ordinal,
-        /// The container of its server.
+        /// The name of the container that runs the bootstrap node's server.
         container: String,
     },
     Refused(Refusal),
     /// The remaining steps are not the ones that were confirmed.
-    Changed(Plan),
+    PlanChanged(Plan),
     TimedOut {
         waiting_for: String,
     },
@@ -78,81 +80,103 @@ pub enum OperationEnd {
     Failed(Failure),
 }
 
-pub struct Run<'a> {
+/// Runs the operation loop for one cluster.
+pub struct OperationRunner<'a> {
     pub api: &'a Api,
     pub target: &'a Target,
-    pub depth: Depth,
+    pub depth: ObserveOptions,
     pub pace: Pace,
-    pub set: &'a Value,
-    /// How often Ctrl-C or SIGTERM was received.
-    pub interrupts: &'a Cell<u32>,
-    /// Of the whole command; `None`: none.
+    pub set_json: &'a Value,
+    /// How many times Ctrl-C or SIGTERM was received.
+    pub interrupt_count: &'a Cell<u32>,
+    /// The deadline of the whole command. `None`: there is no time limit.
     pub deadline: Option<Instant>,
 }
 
-/// One check of the cluster. The bootstrap pod counts as the pod of its ordinal.
+/// Takes one snapshot of the cluster. The bootstrap pod counts as the pod of its ordinal.
 ///
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
-pub async fn check(
+pub async fn check_cluster(
     api: &Api,
     target: &Target,
-    depth: Depth,
+    depth: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut seen = observe::cluster(api, target, depth).await?;
-    observe::nodes_of_claims(api, &mut seen, depth).await;
-    if needs_logs(&seen) {
-        Box::pin(observe::binary_logs(api, &mut seen, depth)).await;
+    let mut snapshot = observe::observe_cluster(api, target, depth).await?;
+    observe::add_claim_nodes(api, &mut snapshot, depth).await;
+    if needs_binlog_start(&snapshot) {
+        Box::pin(observe::add_binlog_starts(api, &mut snapshot, depth)).await;
     }
+
     if let Some(ordinal) = bootstrap_node {
-        observe::bootstrap_node(
+        observe::add_bootstrap_node(
             api,
-            &mut seen,
+            &mut snapshot,
             ordinal,
-            &bootstrap_name(&target.name, ordinal),
+            &bootstrap_pod_name(&target.name, ordinal),
             depth,
         )
         .await?;
     }
-    Ok(seen)
+
+    Ok(snapshot)
 }
 
-/// The same, with what only operations with this goal require.
+/// Like [`check_cluster`], but also reads the facts that only operations with this goal require.
 ///
 /// # Errors
-/// As [`check`].
-pub async fn check_for(
+/// The StatefulSet, its pods or the bootstrap pod could not be read.
+pub async fn check_cluster_for_goal(
     goal: Goal,
     api: &Api,
     target: &Target,
-    depth: Depth,
+    depth: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut seen = Box::pin(check(api, target, depth, bootstrap_node)).await?;
+    let mut snapshot = Box::pin(check_cluster(api, target, depth, bootstrap_node)).await?;
+
     match goal {
-        Goal::Prune => Box::pin(observe::storage::for_deletion(api, &mut seen, depth)).await,
-        Goal::Expand => Box::pin(observe::storage::for_expansion(api, &mut seen)).await?,
+        Goal::PrunePvcs => {
+            Box::pin(observe::storage::add_storage_for_deletion(
+                api,
+                &mut snapshot,
+                depth,
+            ))
+            .await;
+        }
+        Goal::ExpandPvcs => {
+            Box::pin(observe::storage::add_storage_for_expansion(
+                api,
+                &mut snapshot,
+            ))
+            .await?;
+        }
         Goal::Start | Goal::Recover | Goal::Bootstrap
-            if Groups::of(&seen).primaries().next().is_none() =>
+            if GaleraComponents::from_snapshot(&snapshot)
+                .primary_components()
+                .next()
+                .is_none() =>
         {
-            *seen.outside = Box::pin(observe::outside_members(api, target, depth)).await?;
+            *snapshot.outside_members =
+                Box::pin(observe::observe_outside_members(api, target, depth)).await?;
         }
         _ => {}
     }
-    Ok(seen)
+
+    Ok(snapshot)
 }
 
-impl Run<'_> {
-    /// Carries out the operation in `held`, as far as possible.
-    pub async fn carry_out(
+impl OperationRunner<'_> {
+    /// Carries out the journal's current operation, as far as possible.
+    pub async fn run_operation(
         &self,
-        held: &mut Held<'_>,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        held: &mut JournalHandle<'_>,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> OperationEnd {
-        let mut progress = StepProgress::new();
+        let mut state = OperationLoopState::new();
         loop {
-            match Box::pin(self.once(held, &mut progress, tell)).await {
+            match Box::pin(self.run_iteration(held, &mut state, report_progress)).await {
                 Ok(()) => {}
                 Err(end) => return end,
             }
@@ -160,174 +184,238 @@ impl Run<'_> {
         }
     }
 
-    /// One round.
-    async fn once(
+    /// Runs one iteration of the loop: checks the cluster, decides, and acts on the decision. `Err`
+    /// ends the loop.
+    async fn run_iteration(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        if held.age() >= self.pace.beat {
-            held.write(|_| {}).await.map_err(unwritten)?;
+        if held.time_since_write() >= self.pace.beat {
+            held.write(|_| {}).await.map_err(end_for_journal_error)?;
         }
+
         let Some(operation) = held.journal.current.clone() else {
             return Err(OperationEnd::TakenOver);
         };
-        let seen = self.check(held, &operation, progress).await?;
-        let Some(seen) = seen else { return Ok(()) };
-        let operation = Box::pin(self.notice(held, operation, &seen)).await?;
-        let stop = self.interrupts.get() > 0 || operation.stop_asked;
-        if stop && operation.goal.yields() {
-            let after = operation.begun.last().map(|begun| begun.id.clone());
-            return Err(leave(held, OperationEnd::Stopped { after }).await);
+        let snapshot = self.try_check_cluster(held, &operation, state).await?;
+        let Some(snapshot) = snapshot else {
+            return Ok(());
+        };
+        let operation = Box::pin(self.record_observations(held, operation, &snapshot)).await?;
+
+        let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
+        if should_stop && operation.goal.is_preemptible() {
+            let after_step = operation.started_steps.last().map(|begun| begun.id.clone());
+            return Err(release_lock(held, OperationEnd::Stopped { after_step }).await);
         }
-        if stop && !progress.told {
-            progress.told = true;
-            tell(&OperationEvent::WillStop);
+        if should_stop && !state.has_announced_stop {
+            state.has_announced_stop = true;
+            report_progress(&OperationEvent::StopRequested);
         }
-        let apart = self.apart(operation.checks_of_cluster(&seen, progress.joined));
-        match operation.next(&seen) {
-            Err(why) => self.unknown(held, progress, &seen, &why, tell).await,
+
+        let agreement_time = self.required_agreement_time(
+            operation.required_checks_for_cluster(&snapshot, state.has_waited_for_joiner),
+        );
+        match operation.decide_next(&snapshot) {
+            Err(why) => {
+                self.wait_for_unknown_fact(held, state, &snapshot, &why, report_progress)
+                    .await
+            }
             Ok(Decision::Wait { why, limit }) => {
-                progress.blind = None;
-                self.wait(
+                state.unreadable_since = None;
+                self.wait_or_time_out(
                     held,
-                    progress,
-                    &seen,
+                    state,
+                    &snapshot,
                     &why,
-                    progress.since.elapsed() >= limit,
-                    tell,
+                    state.last_step_at.elapsed() >= limit,
+                    report_progress,
                 )
                 .await
             }
-            Ok(Decision::Done) if progress.agrees(Conclusion::Done, apart) => {
-                Err(self.done(held, operation.aborting, seen).await)
+            Ok(Decision::Done)
+                if state.confirm_conclusion(CheckConclusion::Done, agreement_time) =>
+            {
+                Err(self
+                    .finish_operation(held, operation.is_aborting, snapshot)
+                    .await)
             }
-            Ok(Decision::Refuse(refusal)) if operation.closing_steps(&seen).is_some() => {
+            Ok(Decision::Refuse(refusal)) if operation.closing_steps(&snapshot).is_some() => {
                 // A cluster that has just formed again passes through states that do not last.
-                if progress.agrees(Conclusion::Refuse(refusal.rule), self.pace.settle) {
-                    return Err(Box::pin(self.close(held, seen, refusal)).await?);
+                if state.confirm_conclusion(CheckConclusion::Refuse(refusal.rule), self.pace.settle)
+                {
+                    return Err(
+                        Box::pin(self.close_refused_operation(held, snapshot, refusal)).await?,
+                    );
                 }
                 Ok(())
             }
             Ok(Decision::Refuse(refusal))
-                if progress.agrees(Conclusion::Refuse(refusal.rule), Duration::ZERO) =>
+                if state
+                    .confirm_conclusion(CheckConclusion::Refuse(refusal.rule), Duration::ZERO) =>
             {
-                let refusal = refusal.because(self.give_back(held).await?);
-                Err(self.refused(held, &operation, refusal).await)
+                let refusal = refusal.with_evidence(self.restore_writes(held).await?);
+                Err(self.end_with_refusal(held, &operation, refusal).await)
             }
             Ok(Decision::Done | Decision::Refuse(_)) => Ok(()),
-            Ok(Decision::Go(plan)) => {
-                Box::pin(self.go(held, progress, &operation, &seen, &plan, tell)).await
+            Ok(Decision::Proceed(plan)) => {
+                Box::pin(self.run_next_step(
+                    held,
+                    state,
+                    &operation,
+                    &snapshot,
+                    &plan,
+                    report_progress,
+                ))
+                .await
             }
         }
     }
 
-    /// The first step of the plan, if it may be taken now.
-    async fn go(
+    /// Runs the first step of the plan, if it may be taken now.
+    async fn run_next_step(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
         operation: &Operation,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         plan: &Plan,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let Some(step) = plan.steps.first() else {
             return Ok(());
         };
-        if !operation.aborting && !plan.is_within(&operation.plan) {
-            if progress.agrees(Conclusion::Changed(step.id.clone()), Duration::ZERO) {
-                self.give_back(held).await?;
-                return Err(leave(held, OperationEnd::Changed(plan.clone())).await);
+
+        if !operation.is_aborting && !plan.is_covered_by(&operation.confirmed_plan) {
+            if state.confirm_conclusion(
+                CheckConclusion::PlanChanged(step.id.clone()),
+                Duration::ZERO,
+            ) {
+                self.restore_writes(held).await?;
+                return Err(release_lock(held, OperationEnd::PlanChanged(plan.clone())).await);
             }
             return Ok(());
         }
-        let last = operation.begun.last().map(|begun| begun.id.clone());
-        let stop = self.interrupts.get() > 0 || operation.stop_asked;
-        let at_once = step.emergency || step.act.nature().awaited;
-        if stop && !at_once && last.as_ref() != Some(&step.id) {
-            self.give_back(held).await?;
-            return Err(leave(held, OperationEnd::Stopped { after: last }).await);
+
+        let last_step_id = operation.started_steps.last().map(|begun| begun.id.clone());
+        let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
+        let is_urgent = step.is_emergency || step.action.properties().defers_interrupt;
+        if should_stop && !is_urgent && last_step_id.as_ref() != Some(&step.id) {
+            self.restore_writes(held).await?;
+            return Err(release_lock(
+                held,
+                OperationEnd::Stopped {
+                    after_step: last_step_id,
+                },
+            )
+            .await);
         }
-        if self.is_late() && !at_once {
-            let why = format!("the step \"{}\" was not started", step.say);
-            return Err(self.timed_out(held, &why).await);
+        if self.is_past_deadline() && !is_urgent {
+            let why = format!("the step \"{}\" was not started", step.description);
+            return Err(self.end_with_timeout(held, &why).await);
         }
-        let checks = operation.checks_before(step, seen, progress.joined);
-        if checks != Checks::One
-            && !progress.agrees(Conclusion::Step(step.id.clone()), self.apart(checks))
+
+        let required_checks =
+            operation.required_checks_for_step(step, snapshot, state.has_waited_for_joiner);
+        if required_checks != RequiredChecks::One
+            && !state.confirm_conclusion(
+                CheckConclusion::RunStep(step.id.clone()),
+                self.required_agreement_time(required_checks),
+            )
         {
-            progress.first.get_or_insert_with(|| Box::new(seen.clone()));
+            state
+                .first_snapshot
+                .get_or_insert_with(|| Box::new(snapshot.clone()));
             return Ok(());
         }
-        if let Some(Err(why)) = progress
-            .first
+        if let Some(Err(why)) = state
+            .first_snapshot
             .as_ref()
-            .map(|first| operation.confirmed(first, seen))
+            .map(|first| operation.verify_two_checks(first, snapshot))
         {
-            let too_long = operation
-                .confirmation_limit()
-                .is_some_and(|limit| progress.since.elapsed() >= limit);
-            return self.wait(held, progress, seen, &why, too_long, tell).await;
+            let is_overdue = operation
+                .verification_timeout()
+                .is_some_and(|limit| state.last_step_at.elapsed() >= limit);
+            return self
+                .wait_or_time_out(held, state, snapshot, &why, is_overdue, report_progress)
+                .await;
         }
-        match plan
+
+        let parallel_count = plan
             .steps
             .iter()
-            .take_while(|step| step.act.is_independent())
-            .count()
-        {
-            0 | 1 => Box::pin(self.step(held, progress, seen, plan, step, tell)).await,
-            several => Box::pin(self.several(held, progress, seen, plan, several, tell)).await,
+            .take_while(|step| step.action.can_run_in_parallel())
+            .count();
+        if parallel_count > 1 {
+            Box::pin(self.run_parallel_steps(
+                held,
+                state,
+                snapshot,
+                plan,
+                parallel_count,
+                report_progress,
+            ))
+            .await
+        } else {
+            Box::pin(self.run_step(held, state, snapshot, plan, step, report_progress)).await
         }
     }
 
-    /// Writes to the journal at once what no later check will show.
-    async fn notice(
+    /// Writes facts that no later check will show to the journal at once.
+    async fn record_observations(
         &self,
-        held: &mut Held<'_>,
+        held: &mut JournalHandle<'_>,
         mut operation: Operation,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
     ) -> Result<Operation, OperationEnd> {
-        if !operation.notice(seen) {
+        if !operation.record_observations(snapshot) {
             return Ok(operation);
         }
-        let kept = held.write(|journal| {
+
+        let write = held.write(|journal| {
             if let Some(current) = &mut journal.current {
                 current
                     .memo
-                    .departures
-                    .clone_from(&operation.memo.departures);
+                    .pod_terminations
+                    .clone_from(&operation.memo.pod_terminations);
                 current.task.clone_from(&operation.task);
             }
         });
-        kept.await.map_err(unwritten)?;
+        write.await.map_err(end_for_journal_error)?;
         held.journal.current.clone().ok_or(OperationEnd::TakenOver)
     }
 
-    /// `None`: the API server does not respond now.
-    async fn check(
+    /// Checks the cluster for the next iteration. `None`: the API server does not respond at the
+    /// moment.
+    async fn try_check_cluster(
         &self,
-        held: &mut Held<'_>,
+        held: &mut JournalHandle<'_>,
         operation: &Operation,
-        progress: &mut StepProgress,
+        state: &mut OperationLoopState,
     ) -> Result<Option<Snapshot>, OperationEnd> {
-        // While no client can write, a server that hangs must not cost the whole time limit: those that are needed have just responded.
-        let urgent = if let Task::Switchover(own) = &operation.task {
-            own.failed.as_ref().filter(|_| own.is_urgent())
+        // While no client can write, a hanging server must not use up the whole time limit. The
+        // servers that are needed have just responded.
+        let failed_primary = if let Task::Switchover(switchover) = &operation.task {
+            switchover
+                .failed_primary
+                .as_ref()
+                .filter(|_| switchover.is_urgent())
         } else {
             None
         };
-        let pod_timeout = if urgent.is_some() {
+        let pod_timeout = if failed_primary.is_some() {
             self.depth.pod_timeout / 3
         } else {
             self.depth.pod_timeout
         };
-        let depth = Depth {
+        let depth = ObserveOptions {
             pod_timeout,
             ..self.depth
         };
-        match check_for(
+
+        match check_cluster_for_goal(
             operation.goal,
             self.api,
             self.target,
@@ -336,93 +424,99 @@ impl Run<'_> {
         )
         .await
         {
-            Ok(mut seen) => {
-                if let Some(node) = urgent.and_then(|failed| failed.node.as_ref()) {
-                    observe::add_node(self.api, &mut seen, node, self.depth.pod_timeout).await;
+            Ok(mut snapshot) => {
+                if let Some(node) = failed_primary.and_then(|failed| failed.node.as_ref()) {
+                    observe::add_node(self.api, &mut snapshot, node, self.depth.pod_timeout).await;
                 }
-                Ok(Some(seen))
+                Ok(Some(snapshot))
             }
-            Err(failure) if failure.kind == Kind::Unreachable => {
-                progress.waiting_for.clone_from(&failure.message);
-                progress.joined = false;
-                let blind = *progress.blind.get_or_insert_with(Instant::now);
-                // The journal cannot be written now, either: a client that resumes the operation finds a heartbeat that does not change.
-                if blind.elapsed() > self.pace.patience || self.is_late() {
+            Err(failure) if failure.kind == FailureKind::Unreachable => {
+                state.waiting_for.clone_from(&failure.message);
+                state.has_waited_for_joiner = false;
+                let unreadable_since = *state.unreadable_since.get_or_insert_with(Instant::now);
+                // The journal cannot be written now, either. A client that resumes the operation
+                // will find a heartbeat that does not change.
+                if unreadable_since.elapsed() > self.pace.patience || self.is_past_deadline() {
                     Err(OperationEnd::Failed(failure))
                 } else {
                     Ok(None)
                 }
             }
-            Err(failure) => Err(leave(held, OperationEnd::Failed(failure)).await),
+            Err(failure) => Err(release_lock(held, OperationEnd::Failed(failure)).await),
         }
     }
 
-    /// How long the checks must have the same result.
-    fn apart(&self, checks: Checks) -> Duration {
-        if checks == Checks::Apart {
+    /// How long consecutive checks must agree before a step may run.
+    fn required_agreement_time(&self, required_checks: RequiredChecks) -> Duration {
+        if required_checks == RequiredChecks::TwoSpacedApart {
             self.pace.settle
         } else {
             Duration::ZERO
         }
     }
 
-    fn is_late(&self) -> bool {
+    fn is_past_deadline(&self) -> bool {
         self.deadline
             .is_some_and(|deadline| Instant::now() >= deadline)
     }
 
-    /// A required fact is unknown now.
-    async fn unknown(
+    /// Waits while a required fact is unknown, up to the time limit for an unreadable cluster.
+    async fn wait_for_unknown_fact(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
-        seen: &Snapshot,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
+        snapshot: &Snapshot,
         why: &Why,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let blind = *progress.blind.get_or_insert_with(Instant::now);
-        self.wait(
+        let unreadable_since = *state.unreadable_since.get_or_insert_with(Instant::now);
+        self.wait_or_time_out(
             held,
-            progress,
-            seen,
+            state,
+            snapshot,
             &why.to_string(),
-            blind.elapsed() >= self.pace.patience,
-            tell,
+            unreadable_since.elapsed() >= self.pace.patience,
+            report_progress,
         )
         .await
     }
 
-    async fn wait(
+    /// Reports the reason for waiting. Ends the loop if `is_overdue` is set or the command's
+    /// deadline has passed.
+    async fn wait_or_time_out(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
-        seen: &Snapshot,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
+        snapshot: &Snapshot,
         why: &str,
-        too_long: bool,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        is_overdue: bool,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        progress.disagrees();
-        progress.joined = held
+        state.reset_conclusion();
+        state.has_waited_for_joiner = held
             .journal
             .current
             .as_ref()
-            .is_some_and(|operation| operation.awaits_joiner(seen));
-        if progress.waiting_for != why {
-            why.clone_into(&mut progress.waiting_for);
-            tell(&OperationEvent::Waits { why });
+            .is_some_and(|operation| operation.is_waiting_for_joiner(snapshot));
+        if state.waiting_for != why {
+            why.clone_into(&mut state.waiting_for);
+            report_progress(&OperationEvent::Waiting { why });
         }
-        // The current step is completed also after a request to stop, so that the journal describes the state.
-        if !too_long && !self.is_late() {
+
+        // The current step is completed even after a request to stop, so that the journal describes
+        // the real state.
+        if !is_overdue && !self.is_past_deadline() {
             return Ok(());
         }
-        self.settle(held, seen).await?;
-        Err(self.timed_out(held, why).await)
+
+        self.revert_after_timeout(held, snapshot).await?;
+        Err(self.end_with_timeout(held, why).await)
     }
 
-    async fn timed_out(&self, held: &mut Held<'_>, why: &str) -> OperationEnd {
-        match self.give_back(held).await {
+    async fn end_with_timeout(&self, held: &mut JournalHandle<'_>, why: &str) -> OperationEnd {
+        match self.restore_writes(held).await {
             Ok(None) => {
-                leave(
+                release_lock(
                     held,
                     OperationEnd::TimedOut {
                         waiting_for: why.to_owned(),
@@ -430,11 +524,11 @@ impl Run<'_> {
                 )
                 .await
             }
-            Ok(Some(closed)) => {
-                leave(
+            Ok(Some(warning)) => {
+                release_lock(
                     held,
                     OperationEnd::TimedOut {
-                        waiting_for: format!("{why}; {closed}"),
+                        waiting_for: format!("{why}; {warning}"),
                     },
                 )
                 .await
@@ -444,116 +538,146 @@ impl Run<'_> {
     }
 
     /// Reverts a change on which the controller has not acted: it might act later (safety B7).
-    async fn settle(&self, held: &mut Held<'_>, seen: &Snapshot) -> Result<(), OperationEnd> {
+    async fn revert_after_timeout(
+        &self,
+        held: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
+    ) -> Result<(), OperationEnd> {
         let step = held
             .journal
             .current
             .as_ref()
-            .and_then(|operation| operation.settled(seen));
-        self.last(held, seen, step.as_slice()).await
+            .and_then(|operation| operation.revert_after_timeout(snapshot));
+        self.run_final_steps(held, snapshot, step.as_slice()).await
     }
 
-    /// Makes the old primary writable again before the command ends during a switchover. Returns a warning if it was not seen to be so.
-    pub(super) async fn give_back(
+    /// Makes the old primary writable again before the command ends during a switchover. Returns a
+    /// warning if no server was seen to be writable.
+    pub(super) async fn restore_writes(
         &self,
-        held: &mut Held<'_>,
+        held: &mut JournalHandle<'_>,
     ) -> Result<Option<String>, OperationEnd> {
-        let (began, mut attempts, mut closed) = (Instant::now(), 0, None);
-        while let Some(operation) = held.journal.current.clone().filter(Operation::holds_writes) {
+        let began = Instant::now();
+        let mut attempts = 0;
+        let mut warning = None;
+        while let Some(operation) = held
+            .journal
+            .current
+            .clone()
+            .filter(Operation::interrupts_writes)
+        {
             // The last change may have taken effect only now.
-            let Ok(seen) = check(self.api, self.target, self.depth, None).await else {
+            let Ok(snapshot) = check_cluster(self.api, self.target, self.depth, None).await else {
                 break;
             };
-            let steps = operation.called_off(&seen);
-            closed = operation.left_closed(&seen);
-            let awaited = operation.may_become_read_only()
+
+            let steps = operation.steps_to_restore_writes(&snapshot);
+            warning = operation.blocked_writes_warning(&snapshot);
+            let may_still_become_read_only = operation.may_become_read_only()
                 && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
-            if (steps.is_empty() && !awaited) || attempts == ATTEMPTS {
+            if (steps.is_empty() && !may_still_become_read_only) || attempts == MAX_STEP_ATTEMPTS {
                 break;
             }
+
             attempts += u32::from(!steps.is_empty());
-            self.last(held, &seen, &steps).await?;
+            self.run_final_steps(held, &snapshot, &steps).await?;
             tokio::time::sleep(self.pace.check).await;
         }
-        Ok(closed)
+
+        Ok(warning)
     }
 
-    /// The last changes before the end of the command. If they fail, the journal names them for the client that resumes the operation.
-    async fn last(
+    /// Runs the last steps before the command ends. If they fail, the journal names them for the
+    /// client that resumes the operation.
+    async fn run_final_steps(
         &self,
-        held: &mut Held<'_>,
-        seen: &Snapshot,
+        held: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
         steps: &[Step],
     ) -> Result<(), OperationEnd> {
         for step in steps {
-            let at = seen.taken;
-            held.write(|journal| begin(journal, step, at))
+            let at = snapshot.taken_at;
+            held.write(|journal| record_step_start(journal, step, at))
                 .await
-                .map_err(unwritten)?;
-            // If the process was suspended since the write, another client may have taken over (safety E1).
-            if held.age() > self.pace.silence / 2 {
+                .map_err(end_for_journal_error)?;
+            // If the process was suspended since the write, another client may have taken over
+            // (safety E1).
+            if held.time_since_write() > self.pace.silence / 2 {
                 return Ok(());
             }
-            let hands = self.hands(held);
+
+            let executor = self.step_executor(held);
             let _ = self
-                .beating(held, Box::pin(hands.act(&step.act, seen, false)))
+                .run_with_heartbeat(
+                    held,
+                    Box::pin(executor.execute(&step.action, snapshot, false)),
+                )
                 .await?;
         }
         Ok(())
     }
 
-    /// Ends a refused operation that has nothing left to do, once its closing steps are read back.
-    async fn close(
+    /// Ends a refused operation that has nothing left to do, once a check confirms that its closing
+    /// steps took effect.
+    async fn close_refused_operation(
         &self,
-        held: &mut Held<'_>,
-        mut seen: Snapshot,
+        held: &mut JournalHandle<'_>,
+        mut snapshot: Snapshot,
         refusal: Refusal,
     ) -> Result<OperationEnd, OperationEnd> {
         let mut steps = held
-            .operation()
-            .and_then(|operation| operation.closing_steps(&seen));
-        for _ in 0..ATTEMPTS {
+            .current_or_last_operation()
+            .and_then(|operation| operation.closing_steps(&snapshot));
+        for _ in 0..MAX_STEP_ATTEMPTS {
             // Each change is based on the object as it was read.
             let Some(step) = steps.as_ref().and_then(|steps| steps.first()) else {
                 break;
             };
-            self.last(held, &seen, std::slice::from_ref(step)).await?;
+            self.run_final_steps(held, &snapshot, std::slice::from_ref(step))
+                .await?;
 
-            let Ok(next) = check(self.api, self.target, self.depth, None).await else {
+            let Ok(next_snapshot) = check_cluster(self.api, self.target, self.depth, None).await
+            else {
                 break;
             };
-            if steering::is_unread(&next) {
+            if settings::is_operator_unreadable(&next_snapshot) {
                 break;
             }
-            seen = next;
+            snapshot = next_snapshot;
             steps = held
-                .operation()
-                .map(|operation| operation.steps_to_restore(&seen));
+                .current_or_last_operation()
+                .map(|operation| operation.steps_to_restore_settings(&snapshot));
         }
 
         if steps.is_none_or(|steps| !steps.is_empty()) {
-            return Ok(leave(held, OperationEnd::Refused(refusal)).await);
+            return Ok(release_lock(held, OperationEnd::Refused(refusal)).await);
         }
-        held.end(Outcome::Refused).await.map_err(unwritten)?;
-        let restored = "the operation has ended, and has restored the settings that it changed";
+
+        held.end_operation(Outcome::Refused)
+            .await
+            .map_err(end_for_journal_error)?;
+        let restored_note =
+            "the operation has ended, and has restored the settings that it changed";
         Ok(OperationEnd::Refused(
-            refusal.because([restored.to_owned()]),
+            refusal.with_evidence([restored_note.to_owned()]),
         ))
     }
 
-    /// Ends the operation if nothing was changed: there is nothing to resume or to abort.
-    async fn refused(
+    /// Ends the loop with a refusal. If nothing was changed, the operation is finished too, because
+    /// there is nothing to resume or to abort.
+    async fn end_with_refusal(
         &self,
-        held: &mut Held<'_>,
+        held: &mut JournalHandle<'_>,
         operation: &Operation,
         refusal: Refusal,
     ) -> OperationEnd {
         if !operation.has_changed_nothing() {
-            return leave(held, OperationEnd::Refused(refusal)).await;
+            return release_lock(held, OperationEnd::Refused(refusal)).await;
         }
-        match held.end(Outcome::Refused).await {
+
+        match held.end_operation(Outcome::Refused).await {
             Ok(()) => OperationEnd::Refused(refusal),
-            Err(why) => unwritten(why),
+            Err(why) => end_for_journal_error(why),
         }
     }
 }

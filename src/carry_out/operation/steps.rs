@@ -1,167 +1,222 @@
-//! One step: begun by compare-and-swap, carried out, and its result.
+//! Runs one step: records its start in the journal by compare-and-swap, carries it out, and handles
+//! its result.
 
 use std::time::Instant;
 
 use jiff::Timestamp;
 
-use crate::api::sql::connection::LOCKED;
-use crate::api::writes::Denied;
-use crate::carry_out::act::Hands;
-use crate::carry_out::helper::Helpers;
-use crate::carry_out::journal::{Held, Unwritten};
-use crate::decide::operation::action::{Action, Checks};
-use crate::decide::operation::journal::{Journal, Outcome};
-use crate::decide::operation::learned::Learned;
+use crate::api::sql::connection::LOCK_WAIT_TIMEOUT_PREFIX;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::helper::HelperRunner;
+use crate::carry_out::journal::{JournalHandle, JournalWriteError};
+use crate::decide::operation::lifecycle::journal::{Journal, Outcome};
+use crate::decide::operation::plan::action::{Action, RequiredChecks};
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
-use super::progress::StepProgress;
-use super::{OperationEnd, OperationEvent, Run};
+use super::loop_state::OperationLoopState;
+use super::{OperationEnd, OperationEvent, OperationRunner};
 
-/// The maximum number of attempts for a step that fails. The cluster is checked before each of them.
-pub(super) const ATTEMPTS: u32 = 5;
+/// The maximum number of attempts for a step that fails. The cluster is checked before each
+/// attempt.
+pub(super) const MAX_STEP_ATTEMPTS: u32 = 5;
 
-impl Run<'_> {
-    pub(super) async fn step(
+impl OperationRunner<'_> {
+    pub(super) async fn run_step(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
-        seen: &Snapshot,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
+        snapshot: &Snapshot,
         plan: &Plan,
         step: &Step,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let at_once = held
+        let uninterrupted_move = held
             .journal
             .current
             .as_ref()
-            .and_then(|operation| operation.moved_at_once(seen, plan, step))
+            .and_then(|operation| operation.uninterrupted_primary_move(snapshot, plan, step))
             .cloned();
-        if !self.open(held, progress, seen, (plan, 1), tell).await? {
+        if !self
+            .begin_steps(held, state, snapshot, (plan, 1), report_progress)
+            .await?
+        {
             return Ok(());
         }
-        let acted = match at_once {
-            Some(primary_move) if matches!(step.act, Action::MakeReadOnly { .. }) => {
-                Box::pin(self.switch(held, seen, plan, &primary_move, tell)).await?
+
+        let outcome = match uninterrupted_move {
+            Some(primary_move) if matches!(step.action, Action::MakeReadOnly { .. }) => {
+                Box::pin(self.run_switchover_steps(
+                    held,
+                    snapshot,
+                    plan,
+                    &primary_move,
+                    report_progress,
+                ))
+                .await?
             }
             Some(primary_move) => {
-                Box::pin(self.replace(held, seen, plan, &primary_move, tell)).await?
+                Box::pin(self.run_failover_steps(
+                    held,
+                    snapshot,
+                    plan,
+                    &primary_move,
+                    report_progress,
+                ))
+                .await?
             }
             None => {
-                let hands = self.hands(held);
-                let acting = async {
+                let executor = self.step_executor(held);
+                let interruptible_action = async {
                     tokio::select! {
-                        acted = hands.act(&step.act, seen, false) => Some(acted),
-                        () = self.interrupted(), if step.act.is_interruptible() => None,
+                        outcome = executor.execute(&step.action, snapshot, false) => Some(outcome),
+                        () = self.wait_for_interrupt(), if step.action.is_interruptible() => None,
                     }
                 };
-                match self.beating(held, Box::pin(acting)).await? {
-                    Some(acted) => acted,
-                    None if self.is_late() => return Err(self.timed_out(held, &step.say).await),
-                    None => return Err(leave(held, OperationEnd::Stopped { after: None }).await),
+                match self
+                    .run_with_heartbeat(held, Box::pin(interruptible_action))
+                    .await?
+                {
+                    Some(outcome) => outcome,
+                    None if self.is_past_deadline() => {
+                        return Err(self.end_with_timeout(held, &step.description).await);
+                    }
+                    None => {
+                        return Err(
+                            release_lock(held, OperationEnd::Stopped { after_step: None }).await,
+                        );
+                    }
                 }
             }
         };
-        progress.since = Instant::now();
+        state.last_step_at = Instant::now();
+
         let accepts_unread = held
             .journal
             .current
             .as_ref()
-            .is_some_and(|operation| operation.accepts_unread(progress.attempts.1));
-        let acted = if accepts_unread {
-            acted
+            .is_some_and(|operation| operation.can_skip_unreadable(state.step_attempts.1));
+        let outcome = if accepts_unread {
+            outcome
         } else {
-            acted.and_then(all_read)
+            outcome.and_then(require_all_files_read)
         };
-        match acted {
-            Ok(learned) => self.acted(held, seen, step, &learned).await,
-            Err(denied) => self.denied(held, progress, step, denied, tell).await,
+
+        match outcome {
+            Ok(results) => {
+                self.record_step_result(held, snapshot, step, &results)
+                    .await
+            }
+            Err(error) => {
+                self.handle_step_error(held, state, step, error, report_progress)
+                    .await
+            }
         }
     }
 
-    /// Ends after Ctrl-C, or at the time limit of the command.
-    async fn interrupted(&self) {
-        while self.interrupts.get() == 0 && !self.is_late() {
+    /// Completes after Ctrl-C, or at the deadline of the command.
+    async fn wait_for_interrupt(&self) {
+        while self.interrupt_count.get() == 0 && !self.is_past_deadline() {
             tokio::time::sleep(self.pace.check).await;
         }
     }
 
-    /// Writes to the journal that the first `count` steps of the plan begin. `false`: they must not be carried out now.
-    pub(super) async fn open(
+    /// Records in the journal that the first `count` steps of the plan begin. Returns `false` if
+    /// they must not be carried out now.
+    pub(super) async fn begin_steps(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
-        seen: &Snapshot,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
+        snapshot: &Snapshot,
         (plan, count): (&Plan, usize),
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<bool, OperationEnd> {
         let steps = &plan.steps[..count];
-        if progress.tries(&steps[0].id) {
+        if state.record_attempt(&steps[0].id) {
             let total = held
                 .journal
                 .current
                 .as_ref()
-                .map_or(0, |operation| operation.plan.steps.len())
+                .map_or(0, |operation| operation.confirmed_plan.steps.len())
                 .max(plan.steps.len());
-            // A correction is planned alone, but keeps the number that it had when it was confirmed.
-            let mut confirmed = held.journal.current.iter().flat_map(|it| &it.plan.steps);
-            let first = confirmed
-                .position(|step| step.unasked && step.id == steps[0].id && plan.steps.len() == 1)
+            // A correction is planned alone, but keeps the number that it had when it was
+            // confirmed.
+            let mut confirmed_steps = held
+                .journal
+                .current
+                .iter()
+                .flat_map(|operation| &operation.confirmed_plan.steps);
+            let first_number = confirmed_steps
+                .position(|step| {
+                    step.skips_confirmation && step.id == steps[0].id && plan.steps.len() == 1
+                })
                 .map_or(total + 1 - plan.steps.len(), |index| index + 1);
-            for (number, step) in (first..).zip(steps) {
-                tell(&OperationEvent::Begins {
+            for (number, step) in (first_number..).zip(steps) {
+                report_progress(&OperationEvent::StepStarted {
                     number,
                     total,
                     step,
                 });
             }
         }
-        let at = seen.taken;
-        held.write(|journal| steps.iter().for_each(|step| begin(journal, step, at)))
-            .await
-            .map_err(unwritten)?;
-        progress.joined &= steps
+
+        let at = snapshot.taken_at;
+        held.write(|journal| {
+            steps
+                .iter()
+                .for_each(|step| record_step_start(journal, step, at));
+        })
+        .await
+        .map_err(end_for_journal_error)?;
+
+        state.has_waited_for_joiner &= steps
             .iter()
-            .all(|step| step.act.nature().checks == Checks::One);
-        progress.disagrees();
-        progress.waiting_for.clear();
-        // If the process was suspended since the write, another client may have taken over (safety E1).
-        Ok(held
-            .journal
-            .current
-            .as_ref()
-            .is_some_and(|operation| held.age() <= operation.lease(self.pace.silence)))
+            .all(|step| step.action.properties().required_checks == RequiredChecks::One);
+        state.reset_conclusion();
+        state.waiting_for.clear();
+
+        // If the process was suspended since the write, another client may have taken over (safety
+        // E1).
+        Ok(held.journal.current.as_ref().is_some_and(|operation| {
+            held.time_since_write() <= operation.lease_duration(self.pace.silence)
+        }))
     }
 
-    pub(super) fn hands(&self, held: &Held<'_>) -> Hands<'_> {
-        let written = held
+    pub(super) fn step_executor(&self, held: &JournalHandle<'_>) -> StepExecutor<'_> {
+        let original_spec_form = held
             .journal
             .current
             .as_ref()
-            .map(|operation| operation.memo.written.clone())
+            .map(|operation| operation.memo.original_spec_form.clone())
             .unwrap_or_default();
-        let overlap = held
+        let bootstraps = held
             .journal
             .current
             .as_ref()
-            .is_some_and(|operation| operation.goal.bootstraps());
-        Hands {
+            .is_some_and(|operation| operation.goal.bootstraps_cluster());
+
+        StepExecutor {
             api: self.api,
             clock: self.depth.clock,
-            check: self.pace.check,
-            set: self.set,
-            written,
-            overlap,
-            task: held.operation().map(|operation| operation.task.clone()),
+            check_interval: self.pace.check,
+            set_json: self.set_json,
+            original_spec: original_spec_form,
+            can_overlap_helpers: bootstraps,
+            task: held
+                .current_or_last_operation()
+                .map(|operation| operation.task.clone()),
         }
     }
 
-    /// Runs `work` and renews the heartbeat meanwhile. The work ends if another client has taken over (safety E1).
-    pub(super) async fn beating<T>(
+    /// Runs `work` and renews the heartbeat meanwhile. The work is cancelled if another client has
+    /// taken over (safety E1).
+    pub(super) async fn run_with_heartbeat<T>(
         &self,
-        held: &mut Held<'_>,
+        held: &mut JournalHandle<'_>,
         work: impl Future<Output = T>,
     ) -> Result<T, OperationEnd> {
         tokio::pin!(work);
@@ -169,35 +224,43 @@ impl Run<'_> {
             tokio::select! {
                 // A process that was suspended checks first whether it still holds the operation.
                 biased;
-                () = tokio::time::sleep(self.pace.beat) => held.write(|_| {}).await.map_err(unwritten)?,
-                done = &mut work => return Ok(done),
+                () = tokio::time::sleep(self.pace.beat) => held.write(|_| {}).await.map_err(end_for_journal_error)?,
+                output = &mut work => return Ok(output),
             }
         }
     }
 
-    /// After a step was carried out: keeps its results.
-    pub(super) async fn acted(
+    /// Records the results of a step that was carried out.
+    pub(super) async fn record_step_result(
         &self,
-        held: &mut Held<'_>,
-        seen: &Snapshot,
+        held: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
         step: &Step,
-        learned: &Learned,
+        results: &ActionResults,
     ) -> Result<(), OperationEnd> {
-        let who = held.holder().who.clone();
-        if !step.act.nature().kept {
-            // Written with the next change.
-            held.journal.learn(&who, step, learned, seen);
+        let user_at_host = held.holder().user_at_host.clone();
+        if !step.action.properties().has_result_to_store {
+            // The result is saved with the next write to the journal.
+            held.journal
+                .record_result(&user_at_host, step, results, snapshot);
             return Ok(());
         }
-        held.write(|journal| journal.learn(&who, step, learned, seen))
+
+        held.write(|journal| journal.record_result(&user_at_host, step, results, snapshot))
             .await
-            .map_err(unwritten)?;
-        match step.act {
-            Action::Hold { ordinal } => {
-                let container = seen.objects.stateful_set.layout.container.clone();
-                Err(leave(
+            .map_err(end_for_journal_error)?;
+
+        match step.action {
+            Action::PauseForDataCheck { ordinal } => {
+                let container = snapshot
+                    .objects
+                    .stateful_set
+                    .layout
+                    .server_container
+                    .clone();
+                Err(release_lock(
                     held,
-                    OperationEnd::OnHold {
+                    OperationEnd::PausedForDataCheck {
                         bootstrap_node: ordinal,
                         container,
                     },
@@ -208,98 +271,115 @@ impl Run<'_> {
         }
     }
 
-    /// After a write has failed, or its response was lost: the cluster is checked before it is repeated.
-    pub(super) async fn denied(
+    /// Handles a write that failed or whose response was lost: retries it after the next check, or
+    /// ends the loop.
+    pub(super) async fn handle_step_error(
         &self,
-        held: &mut Held<'_>,
-        progress: &mut StepProgress,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
         step: &Step,
-        denied: Denied,
-        tell: &mut dyn FnMut(&OperationEvent<'_>),
+        error: ChangeFailure,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let why = Why::from(denied.clone()).to_string();
-        // Whatever the error was, reading can be repeated without harm, and so can writing the same value.
-        let again = match &denied {
-            Denied::Forbidden(_) => false,
-            // During each attempt, clients wait with it for the locked table.
-            Denied::Refused(words) if step.act.waits_for_locks() && words.starts_with(LOCKED) => {
+        let why = Why::from(error.clone()).to_string();
+        // After any error, a read can safely be repeated, and so can a write of the same value.
+        let should_retry = match &error {
+            ChangeFailure::Forbidden(_) => false,
+            // Every attempt makes clients wait for the locked table, too.
+            ChangeFailure::Rejected(message)
+                if step.action.waits_for_locks()
+                    && message.starts_with(LOCK_WAIT_TIMEOUT_PREFIX) =>
+            {
                 false
             }
-            Denied::Refused(_) | Denied::Undone(_) => step.act.nature().repeatable,
-            Denied::Gone | Denied::Changed | Denied::Exists | Denied::Lost(_) | Denied::Busy(_) => {
-                true
+            ChangeFailure::Rejected(_) | ChangeFailure::NotRun(_) => {
+                step.action.properties().is_repeatable
             }
+            ChangeFailure::NotFound
+            | ChangeFailure::Conflict
+            | ChangeFailure::AlreadyExists
+            | ChangeFailure::OutcomeUnknown(_)
+            | ChangeFailure::Busy(_) => true,
         };
-        // A PodDisruptionBudget that allows no eviction now may allow it later: only the time limit of the whole command counts.
-        if matches!(denied, Denied::Busy(_)) && !self.is_late() {
-            progress.attempts.1 = 0;
+
+        // A PodDisruptionBudget that allows no eviction now may allow it later: only the time limit
+        // of the whole command counts.
+        if matches!(error, ChangeFailure::Busy(_)) && !self.is_past_deadline() {
+            state.step_attempts.1 = 0;
         }
-        if again && progress.attempts.1 < ATTEMPTS {
-            tell(&OperationEvent::Again { why: &why });
+        if should_retry && state.step_attempts.1 < MAX_STEP_ATTEMPTS {
+            report_progress(&OperationEvent::Retrying { why: &why });
             return Ok(());
         }
-        let closed = self
-            .give_back(held)
+
+        let warning = self
+            .restore_writes(held)
             .await?
-            .map_or_else(String::new, |closed| format!("; {closed}"));
-        let undone = matches!(denied, Denied::Undone(_));
-        let kind = if matches!(denied, Denied::Forbidden(_)) {
-            Kind::Forbidden
+            .map_or_else(String::new, |warning| format!("; {warning}"));
+        let was_undone = matches!(error, ChangeFailure::NotRun(_));
+        let kind = if matches!(error, ChangeFailure::Forbidden(_)) {
+            FailureKind::Forbidden
         } else {
-            Kind::Other
+            FailureKind::Other
         };
         let failure = Failure::new(
             kind,
-            format!("the step \"{}\" failed: {why}{closed}", step.say),
+            format!("the step \"{}\" failed: {why}{warning}", step.description),
         );
-        // If nothing was changed, there is nothing to complete, and other operations do not have to wait.
-        let begun = held
+
+        // If nothing was changed, there is nothing to complete, and other operations do not have to
+        // wait.
+        let started_steps = held
             .journal
             .current
             .iter()
-            .flat_map(|operation| &operation.begun);
-        if !begun
-            .clone()
-            .all(|begun| !begun.act.nature().changes || (undone && begun.id == step.id))
-        {
-            return Err(leave(held, OperationEnd::Failed(failure)).await);
+            .flat_map(|operation| &operation.started_steps);
+        if !started_steps.clone().all(|started| {
+            !started.action.properties().counts_as_change || (was_undone && started.id == step.id)
+        }) {
+            return Err(release_lock(held, OperationEnd::Failed(failure)).await);
         }
-        held.end(Outcome::Refused).await.map_err(unwritten)?;
+        held.end_operation(Outcome::Refused)
+            .await
+            .map_err(end_for_journal_error)?;
         Err(OperationEnd::Failed(failure))
     }
 
-    pub(super) async fn done(
+    /// Finishes an operation whose goal is reached, or whose abort is complete.
+    pub(super) async fn finish_operation(
         &self,
-        held: &mut Held<'_>,
-        aborted: bool,
-        seen: Snapshot,
+        held: &mut JournalHandle<'_>,
+        was_aborted: bool,
+        snapshot: Snapshot,
     ) -> OperationEnd {
         if held
             .journal
             .current
             .as_ref()
-            .is_some_and(|operation| operation.goal.bootstraps())
+            .is_some_and(|operation| operation.goal.bootstraps_cluster())
         {
-            let helpers = Helpers::new(
+            let helpers = HelperRunner::new(
                 self.api,
                 &self.target.namespace,
                 self.depth.clock,
                 self.pace.check,
             );
-            helpers.outlive(&self.target.name).await;
+            helpers.wait_until_all_gone(&self.target.name).await;
         }
+
         let failure = held
-            .operation()
-            .and_then(|operation| operation.task.failure());
-        if let Some(message) = failure.filter(|_| !aborted) {
-            return match held.end(Outcome::Refused).await {
-                Ok(()) => OperationEnd::Failed(Failure::new(Kind::Other, message).hint(
+            .current_or_last_operation()
+            .and_then(|operation| operation.task.failure_message());
+        if let Some(message) = failure.filter(|_| !was_aborted) {
+            return match held.end_operation(Outcome::Refused).await {
+                Ok(()) => OperationEnd::Failed(Failure::new(FailureKind::Other, message).hint(
                     "correct the cause and run the command again, or restore other parts with -D or --table",
                 )),
-                Err(why) => unwritten(why),
+                Err(why) => end_for_journal_error(why),
             };
         }
-        let outcome = if aborted {
+
+        let outcome = if was_aborted {
             Outcome::Aborted
         } else {
             Outcome::Done
@@ -308,55 +388,57 @@ impl Run<'_> {
             .journal
             .current
             .as_ref()
-            .map_or_else(Vec::new, |operation| operation.remarks(&seen));
-        match held.end(outcome).await {
+            .map_or_else(Vec::new, |operation| operation.final_remarks(&snapshot));
+        match held.end_operation(outcome).await {
             Ok(()) => OperationEnd::Done {
-                seen: Box::new(seen),
+                snapshot: Box::new(snapshot),
                 remarks,
             },
-            Err(why) => unwritten(why),
+            Err(why) => end_for_journal_error(why),
         }
     }
 }
 
-/// The results, if every file could be read.
-fn all_read(learned: Learned) -> Result<Learned, Denied> {
-    match learned.unread.iter().next() {
-        None => Ok(learned),
-        Some((_, (pod, why))) => Err(Denied::Refused(format!(
+/// Turns results that contain an unreadable file into an error.
+fn require_all_files_read(results: ActionResults) -> Result<ActionResults, ChangeFailure> {
+    match results.unreadable_directories.iter().next() {
+        None => Ok(results),
+        Some((_, (pod, why))) => Err(ChangeFailure::Rejected(format!(
             "the files of {pod} could not be read: {why}"
         ))),
     }
 }
 
-pub(super) fn begin(journal: &mut Journal, step: &Step, at: Timestamp) {
+pub(super) fn record_step_start(journal: &mut Journal, step: &Step, at: Timestamp) {
     if let Some(operation) = &mut journal.current {
-        operation.begin(step, at);
+        operation.begin_step(step, at);
     }
-    if let Action::Promote { ordinal, .. } = step.act {
-        journal.primary = Some(ordinal);
+    if let Action::PromoteReplica { ordinal, .. } = step.action {
+        journal.last_promoted = Some(ordinal);
     }
 }
 
 /// Releases the operation, so that any client can resume it at once.
-pub(super) async fn leave(held: &mut Held<'_>, end: OperationEnd) -> OperationEnd {
-    let left = held.write(|journal| {
+pub(super) async fn release_lock(held: &mut JournalHandle<'_>, end: OperationEnd) -> OperationEnd {
+    let write = held.write(|journal| {
         if let Some(operation) = &mut journal.current {
             operation.holder = None;
-            operation.stop_asked = false;
+            operation.is_stop_requested = false;
         }
     });
-    match left.await {
+
+    match write.await {
         Ok(()) => end,
-        Err(Unwritten::TakenOver(_)) => OperationEnd::TakenOver,
-        // The original reason says more. A client that resumes the operation has to wait until the heartbeat has expired.
-        Err(Unwritten::Failed(_)) => end,
+        Err(JournalWriteError::TakenOver(_)) => OperationEnd::TakenOver,
+        // The original reason is more informative. A client that resumes the operation has to wait
+        // until the heartbeat has expired.
+        Err(JournalWriteError::Failed(_)) => end,
     }
 }
 
-pub(super) fn unwritten(why: Unwritten) -> OperationEnd {
+pub(super) fn end_for_journal_error(why: JournalWriteError) -> OperationEnd {
     match why {
-        Unwritten::TakenOver(_) => OperationEnd::TakenOver,
-        Unwritten::Failed(failure) => OperationEnd::Failed(failure),
+        JournalWriteError::TakenOver(_) => OperationEnd::TakenOver,
+        JournalWriteError::Failed(failure) => OperationEnd::Failed(failure),
     }
 }

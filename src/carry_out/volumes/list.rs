@@ -1,106 +1,114 @@
-//! `pvc list`: every PVC of a namespace or of all, and with `--inspect` the contents of volumes that no pod mounts.
+//! `pvc list`: every PVC of a namespace or of all, and with `--inspect` the contents of volumes
+//! that no pod mounts.
 
 use std::collections::BTreeMap;
 
 use crate::api::Api;
-use crate::api::deployments::{Deployment, deployments};
-use crate::api::objects::{ByNamespace, Scope, get_whole_stateful_set};
+use crate::api::deployments::{MariaDbDeployment, list_mariadb_deployments};
+use crate::api::objects::{ByNamespace, NamespaceScope, get_stateful_set_json};
 use crate::api::volumes::{
-    get_reclaim_policies, list_reclaim_policies, mounts, set_names, volumes,
+    get_reclaim_policies, list_mounts_by_namespace, list_reclaim_policies, list_stateful_set_names,
+    list_volumes_by_namespace,
 };
-use crate::api::writes::Denied;
-use crate::carry_out::helper::Helpers;
-use crate::carry_out::prepare::unseen;
-use crate::carry_out::{Consent, Mode};
-use crate::decide::helper::{Helper, Template};
-use crate::decide::unobserved;
-use crate::decide::volumes::list::{Entry, NamespaceVolumes, entries};
-use crate::decide::volumes::prune::leftovers;
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::helper::HelperRunner;
+use crate::carry_out::prepare::unknown_fact_failure;
+use crate::carry_out::{Consent, RunMode};
+use crate::decide::helper::{Helper, HelperBuilder};
+use crate::decide::missing_facts;
+use crate::decide::volumes::list::{ClaimEntry, NamespaceVolumes, list_claims};
+use crate::decide::volumes::prune::find_leftovers;
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
-use crate::model::volumes::Volume;
-use crate::observe::{self, Depth, within};
+use crate::model::volumes::PvcDetails;
+use crate::observe::{self, ObserveOptions, fact_within};
 
-use super::{read, readers};
+use super::{plan_volume_inspections, run_inspections};
 
-pub struct Listing<'a> {
+pub struct VolumeLister<'a> {
     pub api: &'a Api,
-    pub scope: Scope<'a>,
-    pub only: Option<&'a TargetName>,
-    pub inspect: bool,
-    pub depth: Depth,
-    pub mode: Mode,
-    pub helpers: &'a Helpers<'a>,
+    pub scope: NamespaceScope<'a>,
+    pub cluster_filter: Option<&'a TargetName>,
+    pub should_inspect: bool,
+    pub depth: ObserveOptions,
+    pub mode: RunMode,
+    pub helpers: &'a HelperRunner<'a>,
 }
 
-/// What was found.
+/// The result of `pvc list`.
 pub struct VolumeInventory {
-    pub taken: jiff::Timestamp,
-    /// `None`: all.
+    pub taken_at: jiff::Timestamp,
+    /// The namespace that was listed; `None` for all namespaces.
     pub namespace: Option<String>,
-    /// By namespace, cluster and ordinal.
-    pub entries: Vec<Entry>,
+    /// The PVCs, sorted by namespace, cluster and ordinal.
+    pub entries: Vec<ClaimEntry>,
     /// Why volumes were not read, although that was requested.
-    pub unread: Vec<String>,
+    pub skip_reasons: Vec<String>,
     /// Optional facts that are unknown, and why.
-    pub unseen: Vec<(&'static str, Why)>,
+    pub unknown_facts: Vec<(&'static str, Why)>,
     pub exit: Exit,
 }
 
-impl Listing<'_> {
-    /// One run. `agree` is called before helper pods are created.
+impl VolumeLister<'_> {
+    /// Lists the PVCs, and inspects unused volumes if requested. `confirm` is called before helper
+    /// pods are created.
     ///
     /// # Errors
     /// The StatefulSets, their pods or the PVCs could not be listed.
-    pub async fn run(
+    pub async fn list(
         &self,
-        agree: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
+        confirm: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
     ) -> Result<VolumeInventory, Failure> {
         let limit = self.depth.pod_timeout;
-        let volumes = volumes(self.api, self.scope)
+        let volumes = list_volumes_by_namespace(self.api, self.scope)
             .await
             .known()
             .cloned()
-            .map_err(unlisted)?;
-        let mounts = within(limit, mounts(self.api, self.scope)).await;
-        let sets = within(limit, set_names(self.api, self.scope)).await;
-        let clusters = self.clusters(&volumes).await?;
-        let (mut inspected, mut unread, mut exits) = (BTreeMap::new(), Vec::new(), Vec::new());
-        if self.inspect {
+            .map_err(pvc_list_failure)?;
+        let mounts = fact_within(limit, list_mounts_by_namespace(self.api, self.scope)).await;
+        let sets = fact_within(limit, list_stateful_set_names(self.api, self.scope)).await;
+        let clusters = self.observe_clusters(&volumes).await?;
+
+        let mut inspected = BTreeMap::new();
+        let mut skip_reasons = Vec::new();
+        let mut exits = Vec::new();
+        if self.should_inspect {
             for cluster in &clusters {
                 let volumes = volumes
                     .get(&cluster.target.namespace)
                     .map_or(&[][..], Vec::as_slice);
-                let mounts = here(&mounts, &cluster.target.namespace);
-                let unused = leftovers(cluster, volumes, &mounts)
+                let mounts = for_namespace(&mounts, &cluster.target.namespace);
+                let unused = find_leftovers(cluster, volumes, &mounts)
                     .into_iter()
-                    .filter(|left| left.is_unused());
-                let ordinals: Vec<_> = unused.map(|left| left.ordinal).collect();
+                    .filter(|leftover| leftover.is_unused());
+                let ordinals: Vec<_> = unused.map(|leftover| leftover.ordinal).collect();
                 if ordinals.is_empty() {
                     continue;
                 }
-                let set = get_whole_stateful_set(
+
+                let set = get_stateful_set_json(
                     self.api,
                     &cluster.target.namespace,
                     &cluster.target.name,
                 )
                 .await?;
-                let template = Template {
+                let template = HelperBuilder {
                     set: &cluster.objects.stateful_set,
-                    template: &set["spec"]["template"],
+                    pod_template: &set["spec"]["template"],
                 };
-                let plan = readers(self.api, cluster, template, &ordinals).await;
+                let plan = plan_volume_inspections(self.api, cluster, template, &ordinals).await;
                 if let Some((why, exit)) =
-                    Box::pin(self.hindrance(&cluster.target, &plan.helpers, agree)).await
+                    Box::pin(self.reason_to_skip_helpers(&cluster.target, &plan.helpers, confirm))
+                        .await
                 {
-                    unread.push(format!("{}: {why}", cluster.target.name));
+                    skip_reasons.push(format!("{}: {why}", cluster.target.name));
                     exits.push(exit);
                 } else {
                     inspected.extend(
-                        read(self.helpers, plan)
+                        run_inspections(self.helpers, plan)
                             .await
                             .into_iter()
                             .map(|(ordinal, files)| (cluster.pod_name(ordinal), files)),
@@ -108,83 +116,102 @@ impl Listing<'_> {
                 }
             }
         }
-        let reclaim = within(limit, self.reclaim_policies(&volumes)).await;
-        let only = self.only.map(TargetName::name);
-        let entries: Vec<Entry> = volumes
+
+        let reclaim = fact_within(limit, self.read_reclaim_policies(&volumes)).await;
+        let cluster_name = self.cluster_filter.map(TargetName::name);
+        let entries: Vec<ClaimEntry> = volumes
             .iter()
             .flat_map(|(namespace, volumes)| {
-                let (mounts, sets) = (here(&mounts, namespace), here(&sets, namespace));
-                let mut each = clusters.chunk_by(|a, b| a.target.namespace == b.target.namespace);
-                let clusters = each
-                    .find(|some| some[0].target.namespace == *namespace)
+                let mounts = for_namespace(&mounts, namespace);
+                let sets = for_namespace(&sets, namespace);
+                let mut by_namespace =
+                    clusters.chunk_by(|a, b| a.target.namespace == b.target.namespace);
+                let clusters = by_namespace
+                    .find(|group| group[0].target.namespace == *namespace)
                     .unwrap_or_default();
-                entries(
+                list_claims(
                     &NamespaceVolumes {
                         namespace,
                         clusters,
                         inspected: &inspected,
                         volumes,
                         mounts: &mounts,
-                        sets: &sets,
-                        reclaim: &reclaim,
+                        stateful_set_names: &sets,
+                        reclaim_policies: &reclaim,
                     },
-                    only,
+                    cluster_name,
                 )
             })
             .collect();
-        if let (Some(only), true, true) = (only, entries.is_empty(), clusters.is_empty()) {
+
+        if let (Some(cluster_name), true, true) =
+            (cluster_name, entries.is_empty(), clusters.is_empty())
+        {
             let text = format!(
-                "there is no StatefulSet {only} in namespace {}, and no PVC of one",
+                "there is no StatefulSet {cluster_name} in namespace {}, and no PVC of one",
                 self.api.namespace()
             );
-            return Err(Failure::new(Kind::NotFound, text)
+            return Err(Failure::new(FailureKind::NotFound, text)
                 .hint("`kubectl mariadb pvc list` shows those of every cluster"));
         }
         if entries.is_empty() {
-            unread.extend(
-                deployments(self.api, self.scope)
+            skip_reasons.extend(
+                list_mariadb_deployments(self.api, self.scope)
                     .await
                     .iter()
-                    .map(Deployment::told),
+                    .map(MariaDbDeployment::unsupported_message),
             );
         }
-        let extras = [
+
+        let optional_facts = [
             ("pods", mounts.known().err()),
             ("statefulsets", sets.known().err()),
             ("persistentvolumes", reclaim.known().err()),
         ];
-        let unseen = extras
+        let unknown_facts = optional_facts
             .into_iter()
-            .filter_map(|(what, why)| Some((what, why?.clone())))
+            .filter_map(|(resource, why)| Some((resource, why?.clone())))
             .collect();
-        let taken = self.depth.clock.now();
+
+        let taken_at = self.depth.clock.now();
         let namespace = self.scope.namespace().map(str::to_owned);
         Ok(VolumeInventory {
-            taken,
+            taken_at,
             namespace,
             entries,
-            unread,
-            unseen,
-            exit: worst(exits.into_iter().chain(clusters.iter().map(exit))),
+            skip_reasons,
+            unknown_facts,
+            exit: worst_exit(
+                exits
+                    .into_iter()
+                    .chain(clusters.iter().map(exit_for_unknown_facts)),
+            ),
         })
     }
 
-    /// The selected clusters. The name may be that of a deleted StatefulSet whose volumes still exist.
-    async fn clusters(&self, volumes: &ByNamespace<Volume>) -> Result<Vec<Snapshot>, Failure> {
-        let Some(name) = self.only else {
-            return Box::pin(observe::clusters(self.api, self.scope, self.depth, |_| {
-                true
-            }))
+    /// Observes the selected clusters. The name may be that of a deleted StatefulSet whose volumes
+    /// still exist.
+    async fn observe_clusters(
+        &self,
+        volumes: &ByNamespace<PvcDetails>,
+    ) -> Result<Vec<Snapshot>, Failure> {
+        let Some(name) = self.cluster_filter else {
+            return Box::pin(observe::observe_clusters(
+                self.api,
+                self.scope,
+                self.depth,
+                |_| true,
+            ))
             .await;
         };
-        match Box::pin(observe::named(self.api, name, self.depth)).await {
-            Ok(seen) => Ok(vec![seen]),
-            Err(failure) if failure.kind == Kind::NotFound => {
-                let left = format!("-{}-", name.name());
+        match Box::pin(observe::observe_named_cluster(self.api, name, self.depth)).await {
+            Ok(snapshot) => Ok(vec![snapshot]),
+            Err(failure) if failure.kind == FailureKind::NotFound => {
+                let name_infix = format!("-{}-", name.name());
                 if volumes
                     .values()
                     .flatten()
-                    .any(|volume| volume.name.contains(&left))
+                    .any(|volume| volume.name.contains(&name_infix))
                 {
                     Ok(Vec::new())
                 } else {
@@ -195,39 +222,42 @@ impl Listing<'_> {
         }
     }
 
-    /// For all namespaces in one request: there may be thousands.
-    async fn reclaim_policies(
+    /// Reads the reclaim policies of the volumes. For all namespaces it lists them in one request,
+    /// because there may be thousands.
+    async fn read_reclaim_policies(
         &self,
-        volumes: &ByNamespace<Volume>,
+        volumes: &ByNamespace<PvcDetails>,
     ) -> Fact<BTreeMap<String, String>> {
-        if matches!(self.scope, Scope::AllNamespaces) {
+        if matches!(self.scope, NamespaceScope::AllNamespaces) {
             return list_reclaim_policies(self.api).await;
         }
         let names = volumes
             .values()
             .flatten()
-            .filter_map(|volume| volume.volume.as_deref())
+            .filter_map(|volume| volume.volume_name.as_deref())
             .collect();
         get_reclaim_policies(self.api, names).await
     }
 
-    /// Why these helper pods are not created, and the exit code for that. All are checked by a dry run before `agree` is called.
-    async fn hindrance(
+    /// Checks the helper pods by a dry run, then calls `confirm`. Returns why they must not be
+    /// created, with the exit code for that; `None` if they may be.
+    async fn reason_to_skip_helpers(
         &self,
         target: &Target,
         helpers: &[Helper],
-        agree: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
+        confirm: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
     ) -> Option<(String, Exit)> {
         helpers.first()?;
-        let denied = if self.mode == Mode::Plan {
+        let denied = if self.mode == RunMode::ClientDryRun {
             BTreeMap::new()
         } else {
-            self.helpers.prove(helpers).await
+            self.helpers.find_rejected(helpers).await
         };
+
         if !denied.is_empty() {
             let exit = if denied
                 .values()
-                .any(|why| matches!(why, Denied::Forbidden(_)))
+                .any(|why| matches!(why, ChangeFailure::Forbidden(_)))
             {
                 Exit::Forbidden
             } else {
@@ -249,11 +279,13 @@ impl Listing<'_> {
                 exit,
             ));
         }
-        if self.mode != Mode::Do {
+
+        if self.mode != RunMode::Execute {
             let names: Vec<&str> = helpers.iter().map(|helper| helper.name.as_str()).collect();
             return Some((format!("would be read by {}", names.join(", ")), Exit::Ok));
         }
-        match agree(target, helpers).await {
+
+        match confirm(target, helpers).await {
             Consent::Given => None,
             Consent::Declined => {
                 Some(("left-over volumes were not read".to_owned(), Exit::Declined))
@@ -267,16 +299,19 @@ impl Listing<'_> {
     }
 }
 
-/// What was found in one namespace.
-fn here<T: Clone + Default>(found: &Fact<BTreeMap<String, T>>, namespace: &str) -> Fact<T> {
+/// Selects the value for one namespace.
+fn for_namespace<T: Clone + Default>(
+    found: &Fact<BTreeMap<String, T>>,
+    namespace: &str,
+) -> Fact<T> {
     found
         .clone()
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
 /// The exit code if a required fact about the members is unknown.
-fn exit(seen: &Snapshot) -> Exit {
-    let needed = unobserved(seen).needed;
+fn exit_for_unknown_facts(snapshot: &Snapshot) -> Exit {
+    let needed = missing_facts(snapshot).required;
     match needed
         .iter()
         .any(|gap| matches!(gap.why, Why::Forbidden(_)))
@@ -287,7 +322,7 @@ fn exit(seen: &Snapshot) -> Exit {
     }
 }
 
-fn worst(exits: impl Iterator<Item = Exit>) -> Exit {
+fn worst_exit(exits: impl Iterator<Item = Exit>) -> Exit {
     const WORST_FIRST: [Exit; 4] = [
         Exit::Forbidden,
         Exit::Unobserved,
@@ -301,10 +336,12 @@ fn worst(exits: impl Iterator<Item = Exit>) -> Exit {
         .unwrap_or(Exit::Ok)
 }
 
-fn unlisted(why: &Why) -> Failure {
+fn pvc_list_failure(why: &Why) -> Failure {
     match why {
-        Why::Forbidden(permission) => Failure::new(Kind::Forbidden, "listing PVCs is forbidden")
-            .hint(format!("you need the permission to {permission}")),
-        why => unseen(why.clone()),
+        Why::Forbidden(permission) => {
+            Failure::new(FailureKind::Forbidden, "listing PVCs is forbidden")
+                .hint(format!("you need the permission to {permission}"))
+        }
+        why => unknown_fact_failure(why.clone()),
     }
 }

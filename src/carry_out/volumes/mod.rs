@@ -8,62 +8,67 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::api::Api;
-use crate::api::writes::{Denied, Resource, patch};
-use crate::decide::helper::{HelperPlan, Template, inspections_of};
-use crate::decide::operation::learned::Learned;
+use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
+use crate::decide::helper::{HelperBuilder, HelperPlan, plan_inspections_for};
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::observe;
 
-use super::act::Hands;
-use super::helper::Helpers;
+use super::executor::StepExecutor;
+use super::helper::HelperRunner;
 
-/// The time limit for finding the nodes of the volumes. Without them, a helper pod for a dead node is waited for in vain.
-const NODES_LIMIT: Duration = Duration::from_secs(3);
+/// The time limit for finding the nodes of the volumes. Without them, a helper pod for a dead node
+/// is waited for in vain.
+const NODE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Hands<'_> {
+impl StepExecutor<'_> {
     pub(super) async fn read_volumes(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinals: &[Ordinal],
         dry_run: bool,
-    ) -> Result<Learned, Denied> {
-        let set = &seen.objects.stateful_set;
-        let plan = readers(self.api, seen, self.template(set), ordinals).await;
-        let pods = match self.helpers(set, &plan.helpers, dry_run).await {
-            Ok(Some(pods)) => pods,
-            // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited for.
-            Err(Denied::Forbidden(_)) if !dry_run => {
-                Helpers::new(self.api, &set.namespace, self.clock, self.check)
+    ) -> Result<ActionResults, ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        let plan =
+            plan_volume_inspections(self.api, snapshot, self.helper_template(set), ordinals).await;
+        let runner = match self.prepare_helpers(set, &plan.helpers, dry_run).await {
+            Ok(Some(runner)) => runner,
+            // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited
+            // for.
+            Err(ChangeFailure::Forbidden(_)) if !dry_run => {
+                HelperRunner::new(self.api, &set.namespace, self.clock, self.check_interval)
             }
-            other => return other.map(|_| Learned::default()),
+            other => return other.map(|_| ActionResults::default()),
         };
-        Ok(Learned {
-            volumes: read(&pods, plan).await,
-            left: pods.remove_all().await,
-            ..Learned::default()
+
+        Ok(ActionResults {
+            leftover_volumes: run_inspections(&runner, plan).await,
+            undeleted_jobs: runner.remove_all().await,
+            ..ActionResults::default()
         })
     }
 
-    /// No change by another client is overwritten (safety E4).
-    pub(super) async fn expand(
+    /// Requests a new size for a PVC, if it still requests the old one, so that no change by
+    /// another client is overwritten (safety E4).
+    pub(super) async fn expand_claim(
         &self,
         namespace: &str,
         (name, uid): (&str, &str),
         (from, to): (&str, &str),
         dry_run: bool,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), ChangeFailure> {
         let path = "/spec/resources/requests/storage";
         let operations = json!([
             {"op": "test", "path": "/metadata/uid", "value": uid},
             {"op": "test", "path": path, "value": from},
             {"op": "replace", "path": path, "value": to},
         ]);
-        patch(
+        apply_json_patch(
             self.api,
-            Resource::Claims,
+            ResourceKind::Claims,
             namespace,
             name,
             &operations,
@@ -74,27 +79,30 @@ impl Hands<'_> {
     }
 }
 
-async fn readers(
+async fn plan_volume_inspections(
     api: &Api,
-    seen: &Snapshot,
-    template: Template<'_>,
+    snapshot: &Snapshot,
+    template: HelperBuilder<'_>,
     ordinals: &[Ordinal],
 ) -> HelperPlan {
-    let homes = Box::pin(observe::homes(
+    let volume_nodes = Box::pin(observe::find_volume_nodes(
         api,
-        seen,
+        snapshot,
         ordinals.iter().copied(),
-        NODES_LIMIT,
+        NODE_LOOKUP_TIMEOUT,
     ))
     .await;
-    inspections_of(seen, template, ordinals, &homes)
+    plan_inspections_for(snapshot, template, ordinals, &volume_nodes)
 }
 
-/// The files of every ordinal of the plan, or why they are unknown.
-async fn read(pods: &Helpers<'_>, plan: HelperPlan) -> BTreeMap<Ordinal, Fact<Disk>> {
-    let mut files = Box::pin(pods.inspect(&plan.helpers)).await;
+/// Runs the plan, and returns the state files of each of its ordinals, or why they are unknown.
+async fn run_inspections(
+    runner: &HelperRunner<'_>,
+    plan: HelperPlan,
+) -> BTreeMap<Ordinal, Fact<Disk>> {
+    let mut files = Box::pin(runner.inspect_volumes(&plan.helpers)).await;
     files.extend(
-        plan.impossible
+        plan.obstacles
             .into_iter()
             .map(|(ordinal, why)| (ordinal, Fact::Unknown(Why::NotRunning(why)))),
     );

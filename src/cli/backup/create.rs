@@ -1,4 +1,4 @@
-//! `backup create`.
+//! Arguments of `backup create`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,32 +8,38 @@ use clap::{Args, ValueEnum, ValueHint};
 
 use crate::cli::duration;
 use crate::cli::pod_name::PodName;
-use crate::model::backup::place::Destination;
+use crate::model::backup::place::NewBackupDestination;
 use crate::model::target_name::TargetName;
 
-fn destination() -> impl TypedValueParser<Value = Destination> {
-    OsStringValueParser::new().try_map(|text| Destination::parse(text, Path::is_dir))
+fn destination_parser() -> impl TypedValueParser<Value = NewBackupDestination> {
+    OsStringValueParser::new().try_map(|text| NewBackupDestination::parse(text, Path::is_dir))
 }
 
 /// Back up the databases of a cluster
 ///
-/// The backup is made on a replica, or on a Galera member, while clients continue to read and write.
+/// The backup is made on a replica, or on a Galera member, while clients continue to read and
+/// write.
 ///
-/// A logical backup is a dump in SQL. It contains tables, views, routines, events, triggers and accounts. A physical one is a copy of
-/// all files of the server, made by mariadb-backup: faster for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken
-/// while that server blocks commits.
+/// A logical backup is a dump in SQL. It contains tables, views, routines, events, triggers and
+/// accounts. A physical one is a copy of all files of the server, made by mariadb-backup: faster
+/// for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken while that server
+/// blocks commits.
 ///
-/// The name tells the format: `.sql` and `.xb` are not compressed, `.gz` is gzip, `.zst` is zstd. `--to -` writes to stdout, not compressed.
+/// The name tells the format: `.sql` and `.xb` are not compressed, `.gz` is gzip, `.zst` is zstd.
+/// `--to -` writes to stdout, not compressed.
 ///
-/// The backup appears when it is complete. Its description is stored beside it as FILE.json, with its checksum and position.
+/// The backup appears when it is complete. Its description is stored beside it as FILE.json, with
+/// its checksum and position.
 #[derive(Args, Clone, Debug)]
-pub struct Create {
+pub struct BackupCreateArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
-    /// Local file to create, pvc/NAME[/PATH], s3://BUCKET/KEY (also gs:// and az://), - or volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator
-    /// makes the backup now, as this object of it describes [default: a local file or a snapshot, named by cluster and time]
-    #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = destination())]
-    pub to: Option<Destination>,
+    /// Local file to create, pvc/NAME[/PATH], s3://BUCKET/KEY (also gs:// and az://), - or
+    /// volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator makes the backup
+    /// now, as this object of it describes [default: a local file or a snapshot, named by cluster
+    /// and time]
+    #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = destination_parser())]
+    pub to: Option<NewBackupDestination>,
     /// How the backup is made [default: logical, or snapshot for volumesnapshot/NAME]
     #[arg(long, value_enum)]
     pub method: Option<BackupMethod>,

@@ -1,4 +1,4 @@
-//! `backup errant`.
+//! Arguments of `backup errant`.
 
 use std::path::PathBuf;
 
@@ -8,14 +8,14 @@ use crate::cli::pod_name::PodName;
 
 /// Save the transactions that a server has and the primary lacks
 ///
-/// An old primary has such transactions after a failover, and a replica after clients wrote to it. They are copied from its binary log to a
-/// local SQL file, with the changed rows as comments. `sql --write --file` applies them to the primary, and `rebuild` deletes them on the
-/// server.
+/// An old primary has such transactions after a failover, and a replica after clients wrote to it.
+/// They are copied from its binary log to a local SQL file, with the changed rows as comments. `sql
+/// --write --file` applies them to the primary, and `rebuild` deletes them on the server.
 ///
-/// The container must have mariadb-binlog 10.9 or later, and the binary log must not be encrypted. If some of the transactions were
-/// purged, the exit code is 1.
+/// The container must have mariadb-binlog 10.9 or later, and the binary log must not be encrypted.
+/// If some of the transactions were purged, the exit code is 1.
 #[derive(Args, Clone, Debug)]
-pub struct SaveErrant {
+pub struct BackupErrantArgs {
     /// The old primary or the replica
     #[arg(value_name = "POD")]
     pub pod: PodName,

@@ -1,33 +1,36 @@
-//! `backup extract`.
+//! Arguments of `backup extract`.
 
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 use jiff::Timestamp;
 
-use super::{Beside, place};
-use crate::model::backup::place::Place;
+use super::{HelperPodArgs, location_parser};
+use crate::model::backup::place::BackupLocation;
 
 /// Make a dump from a backup: of some databases, or as of a later time
 ///
-/// A temporary server is started on the backup, in a pod that no client can reach, and dumped to a local file. `restore` accepts that file.
+/// A temporary server is started on the backup, in a pod that no client can reach, and dumped to a
+/// local file. `restore` accepts that file.
 ///
-/// With `--to-time`, the changes since the backup are applied first. They come from the binary logs that are stored beside it, and from
-/// those of the running cluster.
+/// With `--to-time`, the changes since the backup are applied first. They come from the binary logs
+/// that are stored beside it, and from those of the running cluster.
 #[derive(Args, Clone, Debug)]
-pub struct Extract {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://), volumesnapshot/NAME, backup/NAME or physicalbackup/NAME
-    #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
-    pub file: Place,
+pub struct BackupExtractArgs {
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://),
+    /// volumesnapshot/NAME, backup/NAME or physicalbackup/NAME
+    #[arg(value_hint = ValueHint::FilePath, value_parser = location_parser())]
+    pub file: BackupLocation,
     /// Local file to create
     #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub to: PathBuf,
-    /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an offset such as +01:00
+    /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an
+    /// offset such as +01:00
     #[arg(long, value_name = "TIME")]
     pub to_time: Option<Timestamp>,
     /// Only this database; may be repeated [default: all]
     #[arg(short = 'D', long, value_name = "NAME")]
     pub database: Vec<String>,
     #[command(flatten)]
-    pub beside: Beside,
+    pub beside: HelperPodArgs,
 }

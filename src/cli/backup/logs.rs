@@ -1,22 +1,23 @@
-//! `backup logs`.
+//! Arguments of `backup logs`.
 
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
 
-use super::place;
+use super::location_parser;
 use crate::cli::duration;
-use crate::model::backup::place::Place;
+use crate::model::backup::place::BackupLocation;
 
 /// Copy the binary logs that continue a backup, so that --to-time works without the cluster
 ///
-/// The logs come from the cluster of the backup, and are stored in the folder FILE.binlogs. Repeat the command to extend the times that can
-/// be restored: it copies only logs that are new or have grown. `backup show --from FILE` shows these times.
+/// The logs come from the cluster of the backup, and are stored in the folder FILE.binlogs. Repeat
+/// the command to extend the times that can be restored: it copies only logs that are new or have
+/// grown. `backup show --from FILE` shows these times.
 #[derive(Args, Clone, Debug)]
-pub struct CopyLogs {
+pub struct BackupLogsArgs {
     /// The backup: a local file, pvc/NAME/FILE or an object in a bucket
-    #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
-    pub file: Place,
+    #[arg(value_hint = ValueHint::FilePath, value_parser = location_parser())]
+    pub file: BackupLocation,
     /// Time limit for the whole command; 0: no limit
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0")]
     pub timeout: Duration,

@@ -1,4 +1,4 @@
-//! `backup …`.
+//! Arguments of the `backup` commands.
 
 mod create;
 mod errant;
@@ -16,22 +16,23 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
 use super::duration;
-use crate::model::backup::place::Place;
+use crate::model::backup::place::BackupLocation;
 use crate::model::target_name::TargetName;
 
-pub use create::{BackupMethod, Create};
-pub use errant::SaveErrant;
-pub use extract::Extract;
-pub use list::List;
-pub use logs::CopyLogs;
-pub use prune::PruneArgs;
+pub use create::{BackupCreateArgs, BackupMethod};
+pub use errant::BackupErrantArgs;
+pub use extract::BackupExtractArgs;
+pub use list::BackupListArgs;
+pub use logs::BackupLogsArgs;
+pub use prune::BackupPruneArgs;
 pub use schedule::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
-pub use show::ShowArgs;
-pub use verify::{Level, Verify};
+pub use show::BackupShowArgs;
+pub use verify::{BackupVerifyArgs, VerifyLevel};
 
-/// A local file, `pvc/NAME/FILE` or `s3://BUCKET/KEY`.
-pub(super) fn place() -> impl TypedValueParser<Value = Place> {
-    OsStringValueParser::new().try_map(Place::parse)
+/// The clap parser for the location of a backup, such as a local file, `pvc/NAME/FILE` or
+/// `s3://BUCKET/KEY`.
+pub(super) fn location_parser() -> impl TypedValueParser<Value = BackupLocation> {
+    OsStringValueParser::new().try_map(BackupLocation::parse)
 }
 
 /// Back up a cluster; list, check and convert backups
@@ -44,21 +45,22 @@ pub struct BackupArgs {
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupVerb {
-    Create(Create),
+    Create(BackupCreateArgs),
     Schedule(Box<ScheduleArgs>),
-    List(List),
-    Logs(CopyLogs),
-    Prune(PruneArgs),
-    Show(ShowArgs),
-    Verify(Verify),
-    Extract(Extract),
-    Errant(SaveErrant),
+    List(BackupListArgs),
+    Logs(BackupLogsArgs),
+    Prune(BackupPruneArgs),
+    Show(BackupShowArgs),
+    Verify(BackupVerifyArgs),
+    Extract(BackupExtractArgs),
+    Errant(BackupErrantArgs),
 }
 
 /// The cluster that helper pods are made like.
 #[derive(Args, Clone, Debug, Default)]
-pub struct Beside {
-    /// Cluster whose image and storage class a helper pod gets [default: the only one of the namespace]
+pub struct HelperPodArgs {
+    /// Cluster whose image and storage class a helper pod gets [default: the only one of the
+    /// namespace]
     #[arg(id = "target", long = "like", value_name = "NAME")]
     pub like: Option<TargetName>,
     /// Image of a temporary server [default: that of the cluster]

@@ -1,25 +1,26 @@
-//! `backup prune`.
+//! Arguments of `backup prune`.
 
 use clap::{Args, ValueHint};
 
-use super::place;
-use crate::cli::write::Write;
-use crate::model::backup::place::Place;
+use super::location_parser;
+use crate::cli::write::ChangeFlags;
+use crate::model::backup::place::BackupLocation;
 use crate::model::retention::Retention;
 use crate::model::target_name::TargetName;
 
 /// Delete old backups from a folder, a PVC or a bucket
 ///
-/// Each cluster is counted by itself. Its newest good backup always stays, and so does the last backup of each of its databases. Their
-/// checksums are compared before anything is deleted.
+/// Each cluster is counted by itself. Its newest good backup always stays, and so does the last
+/// backup of each of its databases. Their checksums are compared before anything is deleted.
 ///
-/// A backup is deleted with its description and its stored binary logs. Files of other programs stay.
+/// A backup is deleted with its description and its stored binary logs. Files of other programs
+/// stay.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
-pub struct PruneArgs {
+pub struct BackupPruneArgs {
     /// Local folder, pvc/NAME[/FOLDER], s3://BUCKET/FOLDER or volumesnapshot/
-    #[arg(value_hint = ValueHint::DirPath, value_parser = place())]
-    pub folder: Place,
+    #[arg(value_hint = ValueHint::DirPath, value_parser = location_parser())]
+    pub folder: BackupLocation,
     /// How many backups of each cluster are kept (7), or for how long (36h, 14d, 8w)
     #[arg(long, value_name = "COUNT|AGE")]
     pub keep: Retention,
@@ -33,5 +34,5 @@ pub struct PruneArgs {
     #[arg(long, value_name = "IMAGE")]
     pub image: Option<String>,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }

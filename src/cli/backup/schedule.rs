@@ -1,9 +1,9 @@
-//! `backup schedule`.
+//! Arguments of `backup schedule`.
 
 use clap::{Args, ValueEnum};
 
-use crate::cli::write::Write;
-use crate::decide::schedules::{LogSchedule, ScheduleName, StorageAddress};
+use crate::cli::write::ChangeFlags;
+use crate::decide::schedules::{BinlogCopySchedule, ScheduleName, StorageAddress};
 use crate::model::cron::Cron;
 use crate::model::quantity::Quantity;
 use crate::model::retention::Retention;
@@ -14,12 +14,13 @@ const BUCKET_HEADING: &str = "Bucket, with mariadb-operator";
 
 /// Create, change or remove a schedule of backups
 ///
-/// With mariadb-operator, the schedule is a Backup or PhysicalBackup object. Otherwise it is a CronJob with the cluster's own image, which
-/// writes dumps with accounts to a PVC and deletes old ones only after a new one is complete. A second CronJob copies the binary logs beside
-/// the newest backup, so that `restore --to-time` works when the cluster is gone.
+/// With mariadb-operator, the schedule is a Backup or PhysicalBackup object. Otherwise it is a
+/// CronJob with the cluster's own image, which writes dumps with accounts to a PVC and deletes old
+/// ones only after a new one is complete. A second CronJob copies the binary logs beside the newest
+/// backup, so that `restore --to-time` works when the cluster is gone.
 ///
-/// A new schedule makes its first backup at once. To change a schedule, repeat the command with all of its flags. `--dry-run -o yaml` prints
-/// the manifests for a Git repository.
+/// A new schedule makes its first backup at once. To change a schedule, repeat the command with all
+/// of its flags. `--dry-run -o yaml` prints the manifests for a Git repository.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
 pub struct ScheduleArgs {
@@ -34,7 +35,7 @@ pub struct ScheduleArgs {
     #[command(flatten)]
     pub settings: ScheduleSettings,
     #[command(flatten)]
-    pub write: Write,
+    pub write: ChangeFlags,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -55,7 +56,7 @@ pub struct ScheduleSettings {
     pub keep: Option<Retention>,
     /// When binary logs are copied, or none [default: every 5 minutes, if the servers write them]
     #[arg(long, value_name = "CRON")]
-    pub logs_cron: Option<LogSchedule>,
+    pub logs_cron: Option<BinlogCopySchedule>,
     /// Time zone of --cron, such as Europe/Berlin [default: that of the control plane, usually UTC]
     #[arg(long, value_name = "ZONE")]
     pub time_zone: Option<String>,
@@ -84,7 +85,8 @@ pub struct ScheduleSettings {
     /// Account with which a CronJob logs in [default: root]
     #[arg(long, value_name = "USER", requires = "sql_password_from")]
     pub sql_user: Option<String>,
-    /// Its password, as secret/NAME:KEY [default: that of --password-from, or the Secret of the servers]
+    /// Its password, as secret/NAME:KEY [default: that of --password-from, or the Secret of the
+    /// servers]
     #[arg(long, value_name = "SECRET")]
     pub sql_password_from: Option<SecretKey>,
     /// URL of the object store [default: AWS]
@@ -93,7 +95,8 @@ pub struct ScheduleSettings {
     /// Region of the bucket
     #[arg(long, value_name = "REGION", help_heading = BUCKET_HEADING)]
     pub s3_region: Option<String>,
-    /// Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY [default: the identity of the pod]
+    /// Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY [default: the identity of
+    /// the pod]
     #[arg(long, value_name = "NAME", help_heading = BUCKET_HEADING)]
     pub s3_secret: Option<String>,
     /// Certificate authority of the object store, as secret/NAME:KEY

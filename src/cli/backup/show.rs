@@ -1,22 +1,24 @@
-//! `backup show`.
+//! Arguments of `backup show`.
 
 use clap::{Args, ValueHint};
 
-use super::place;
-use crate::model::backup::place::Place;
+use super::location_parser;
+use crate::model::backup::place::BackupLocation;
 use crate::model::target_name::TargetName;
 
 /// Show the last backup of a cluster, its schedules, and the times that can be restored
 ///
-/// Schedules are the Backup and PhysicalBackup objects of mariadb-operator, and CronJobs that mention a backup and the cluster. The exit
-/// code is 3 if no backup is known, or if a schedule has failed or is late.
+/// Schedules are the Backup and PhysicalBackup objects of mariadb-operator, and CronJobs that
+/// mention a backup and the cluster. The exit code is 3 if no backup is known, or if a schedule has
+/// failed or is late.
 #[derive(Args, Clone, Debug)]
-pub struct ShowArgs {
+pub struct BackupShowArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
-    /// Show the times that can be restored from this backup and its stored binary logs, also without a cluster [default: the last one of `backup create`]
-    #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place())]
-    pub from: Option<Place>,
+    /// Show the times that can be restored from this backup and its stored binary logs, also
+    /// without a cluster [default: the last one of `backup create`]
+    #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = location_parser())]
+    pub from: Option<BackupLocation>,
     /// Image of the helper pod that reads a PVC, if the namespace has no cluster
     #[arg(long, value_name = "IMAGE", requires = "file")]
     pub image: Option<String>,

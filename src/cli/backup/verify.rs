@@ -1,28 +1,30 @@
-//! `backup verify`.
+//! Arguments of `backup verify`.
 
 use clap::{Args, ValueEnum, ValueHint};
 
-use super::{Beside, place};
-use crate::model::backup::place::Place;
+use super::{HelperPodArgs, location_parser};
+use crate::model::backup::place::BackupLocation;
 
 /// Check that a backup is complete, or that a server starts on it
 ///
-/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (a dump, or a stream, folder or tar
-/// archive of mariadb-backup, also compressed): they require `--level start`.
+/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (a dump,
+/// or a stream, folder or tar archive of mariadb-backup, also compressed): they require `--level
+/// start`.
 #[derive(Args, Clone, Debug)]
-pub struct Verify {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://), volumesnapshot/NAME, backup/NAME or physicalbackup/NAME
-    #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
-    pub file: Place,
+pub struct BackupVerifyArgs {
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://),
+    /// volumesnapshot/NAME, backup/NAME or physicalbackup/NAME
+    #[arg(value_hint = ValueHint::FilePath, value_parser = location_parser())]
+    pub file: BackupLocation,
     /// How much is checked
     #[arg(long, value_enum, default_value_t)]
-    pub level: Level,
+    pub level: VerifyLevel,
     #[command(flatten)]
-    pub beside: Beside,
+    pub beside: HelperPodArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Level {
+pub enum VerifyLevel {
     /// The file is as it was made
     #[default]
     Checksum,

@@ -1,365 +1,413 @@
-//! `backup create`.
+//! The `backup create` command.
 
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::carry_out::backup::operated::Description;
-use crate::carry_out::backup::storage::snapshot::NewSnapshot;
+use crate::carry_out::backup::operator_backup::OperatorBackupRequest;
+use crate::carry_out::backup::storage::snapshot::PendingVolumeSnapshot;
 use crate::carry_out::backup::storage::stream::StreamWriter;
 use crate::carry_out::backup::storage::{Storage, StorageError};
-use crate::carry_out::backup::{Order, contents, events};
-use crate::cli::Request;
-use crate::cli::backup::{BackupMethod, Beside, Create};
+use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
+use crate::cli::CommandLine;
+use crate::cli::backup::{BackupCreateArgs, BackupMethod, HelperPodArgs};
 use crate::decide::backup::databases::select_databases;
-use crate::decide::backup::request::{BackupRequest, choose_place};
+use crate::decide::backup::request::{BackupRequest, choose_backup_place};
 use crate::decide::backup::saved_accounts::AccountScope;
-use crate::decide::backup::source::{awaited, source};
-use crate::failure::{Exit, Failure, Kind};
+use crate::decide::backup::source::{catch_up_target, choose_backup_source};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::format::FileFormat;
-use crate::model::backup::place::{Destination, Place};
-use crate::model::backup::{Backup, Method, listed, readable};
+use crate::model::backup::place::{BackupLocation, NewBackupDestination};
+use crate::model::backup::{
+    BackupCreationMethod, BackupDescription, join_database_names, parse_description_json,
+};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
 use crate::model::snapshot::Snapshot;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::backup::RanBackup;
+use crate::output::backup::OperatorBackupReport;
 use crate::output::transfer::ExpectedSize;
-use crate::process::{Process, limited, run_async, until_interrupted};
+use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
-use super::site::{Site, failed};
-use super::storages::Access;
+use super::cluster::{ClusterHandle, failure_from_why};
+use super::storages::StorageAccess;
 
-/// `backup create`.
-pub fn create(request: &Request, args: &Create, process: &Process, printer: &mut Printer) -> Exit {
-    match (backup_request(args).method(), &args.to) {
-        (Err(why), _) => printer.fail(&Failure::new(Kind::Usage, why.to_string())),
-        (Ok(_), Some(Destination::Object(kind, name))) => {
-            operated((*kind, name), request, args, process, printer)
+/// Runs `backup create`.
+pub fn run_backup_create(
+    request: &CommandLine,
+    args: &BackupCreateArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    match (backup_request(args).resolve_method(), &args.to) {
+        (Err(why), _) => printer.print_failure(&Failure::new(FailureKind::Usage, why.to_string())),
+        (Ok(_), Some(NewBackupDestination::OperatorObject(kind, name))) => {
+            run_operator_backup((*kind, name), request, args, process, printer)
         }
         (Ok(method), _) => {
-            match run_async(false, recorded(method, request, args, process, printer)) {
+            match run_async(
+                false,
+                create_and_record_backup(method, request, args, process, printer),
+            ) {
                 Ok((place, backup)) => printer.show_new_backup(&place, &backup),
-                Err(failure) => printer.fail(&failure),
+                Err(failure) => printer.print_failure(&failure),
             }
         }
     }
 }
 
-fn backup_request(args: &Create) -> BackupRequest<'_> {
+fn backup_request(args: &BackupCreateArgs) -> BackupRequest<'_> {
     BackupRequest {
-        to: args.to.as_ref(),
+        destination: args.to.as_ref(),
         method: args.method.map(|method| match method {
-            BackupMethod::Logical => Method::Logical,
-            BackupMethod::Physical => Method::Physical,
-            BackupMethod::Snapshot => Method::Snapshot,
+            BackupMethod::Logical => BackupCreationMethod::Logical,
+            BackupMethod::Physical => BackupCreationMethod::Physical,
+            BackupMethod::Snapshot => BackupCreationMethod::Snapshot,
         }),
-        names_source: args.from.is_some(),
-        names_databases: !args.database.is_empty(),
-        names_snapshot_class: args.snapshot_class.is_some(),
-        omits_accounts: args.no_accounts,
+        has_source_flag: args.from.is_some(),
+        has_database_flag: !args.database.is_empty(),
+        has_snapshot_class_flag: args.snapshot_class.is_some(),
+        has_no_accounts_flag: args.no_accounts,
     }
 }
 
 /// Makes the backup, and records it for `status`.
-async fn recorded(
-    method: Method,
-    request: &Request,
-    args: &Create,
+async fn create_and_record_backup(
+    method: BackupCreationMethod,
+    request: &CommandLine,
+    args: &BackupCreateArgs,
     process: &Process,
     printer: &mut Printer,
-) -> Result<(Place, Backup), Failure> {
-    let site = Site::find(request, args.target.as_ref(), None, process).await?;
-    let given = match &args.to {
-        Some(Destination::Place(Place::Local(folder))) if folder.is_dir() => {
-            Some(Place::Local(folder.join("")))
+) -> Result<(BackupLocation, BackupDescription), Failure> {
+    let cluster = ClusterHandle::find(request, args.target.as_ref(), None, process).await?;
+
+    let requested_place = match &args.to {
+        Some(NewBackupDestination::BackupLocation(BackupLocation::Local(folder)))
+            if folder.is_dir() =>
+        {
+            Some(BackupLocation::Local(folder.join("")))
         }
-        Some(Destination::Place(place)) => Some(place.clone()),
+        Some(NewBackupDestination::BackupLocation(place)) => Some(place.clone()),
         _ => None,
     };
-    let place = choose_place(given, method, &site.target.name, process.clock.now());
+    let place = choose_backup_place(
+        requested_place,
+        method,
+        &cluster.target.name,
+        process.clock.now(),
+    );
     ensure_can_create(&place)?;
-    if place.is_stream() && method == Method::Physical && process.terminal.stdout_is {
+    if place.is_stream() && method == BackupCreationMethod::Physical && process.terminal.stdout_is {
         let failure = Failure::new(
-            Kind::Usage,
+            FailureKind::Usage,
             "a physical backup is not written to a terminal",
         );
         return Err(failure.hint("redirect the output, or name a file"));
     }
 
-    let seen = site.seen(request.pod_timeout).await?;
-    let backup = Box::pin(stored(&place, method, &site, &seen, args, printer)).await?;
+    let snapshot = cluster.observe(request.pod_timeout).await?;
+    let backup = Box::pin(create_backup_at(
+        &place, method, &cluster, &snapshot, args, printer,
+    ))
+    .await?;
     // It is not known whether the reader of stdout has kept the backup.
     if !place.is_stream()
-        && let Err(denied) = site.record(&place, &backup).await
+        && let Err(denied) = cluster.record_last_backup(&place, &backup).await
     {
         let why = Why::from(denied);
-        printer.progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
+        printer.print_progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
     }
+
     Ok((place, backup))
 }
 
-/// The result of `making`, unless the user or the time limit ends it.
-async fn ended<T>(
+/// Awaits `work`, unless Ctrl-C or the time limit ends it first.
+async fn await_or_cancel<T>(
     process: &Process,
     limit: Duration,
-    making: impl Future<Output = Result<T, Failure>>,
+    work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let made = until_interrupted(
+    let result = until_interrupted(
         process.signals,
-        limited(limit, "no backup was made", making),
+        with_time_limit(limit, "no backup was made", work),
     )
     .await;
-    made.map_err(note_no_backup)
+    result.map_err(note_no_backup)
 }
 
 fn note_no_backup(failure: Failure) -> Failure {
-    if failure.kind == Kind::Interrupted {
-        failure.and("no backup was made")
+    if failure.kind == FailureKind::Interrupted {
+        failure.with_detail("no backup was made")
     } else {
         failure
     }
 }
 
-/// A backup that mariadb-operator makes.
-fn operated(
+/// Makes mariadb-operator run the backup that one of its objects describes.
+fn run_operator_backup(
     (kind, name): (BackupKind, &str),
-    request: &Request,
-    args: &Create,
+    request: &CommandLine,
+    args: &BackupCreateArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
     let work = async {
-        let site = Site::find(request, args.target.as_ref(), None, process).await?;
-        let seen = observe::cluster(
-            &site.api,
-            &site.target,
-            Depth {
-                exec: false,
+        let cluster = ClusterHandle::find(request, args.target.as_ref(), None, process).await?;
+        let observation = observe::observe_cluster(
+            &cluster.api,
+            &cluster.target,
+            ObserveOptions {
+                should_exec: false,
                 pod_timeout: request.pod_timeout,
                 clock: process.clock,
             },
         );
-        let manager = seen.await?.objects.manager;
+
+        let manager = observation.await?.objects.manager;
         // A scheduled dump is made by a Job alone.
-        if kind == BackupKind::Physical && manager.view().is_some_and(|view| view.spec.suspended) {
+        if kind == BackupKind::Physical
+            && manager
+                .operator_view()
+                .is_some_and(|view| view.spec.is_suspended)
+        {
             let why = format!(
                 "mariadb-operator is suspended for {}, and starts no backup",
-                site.target.name
+                cluster.target.name
             );
-            return Err(Failure::new(Kind::Refused, why)
+            return Err(Failure::new(FailureKind::Refused, why)
                 .hint("run `unsuspend` first, or name a local file or a PVC"));
         }
+
         let group = manager.operator().map(|operator| operator.group);
         let group = group.ok_or_else(|| {
             Failure::new(
-                Kind::Refused,
-                format!("{} is not managed by mariadb-operator", site.target.name),
+                FailureKind::Refused,
+                format!("{} is not managed by mariadb-operator", cluster.target.name),
             )
             .hint("name a local file or a PVC")
         })?;
-        let object = Description {
-            api: &site.api,
+
+        let operator_backup = OperatorBackupRequest {
+            api: &cluster.api,
             group,
             kind,
-            target: &site.target,
+            target: &cluster.target,
             name,
         };
-        let (stamp, began) = (
-            process.clock.now().strftime("%Y%m%d%H%M%S").to_string(),
-            Instant::now(),
-        );
-        let making = async {
-            let told = |text: &str| printer.progress(text);
-            let ran = object.run(&stamp, process.pace.check, told).await;
-            ran.map_err(Failure::from)
+        let timestamp = process.clock.now().strftime("%Y%m%d%H%M%S").to_string();
+        let started_at = Instant::now();
+        let work_in_progress = async {
+            let report_progress = |text: &str| printer.print_progress(text);
+            let job_result = operator_backup
+                .run(&timestamp, process.pace.check, report_progress)
+                .await;
+            job_result.map_err(Failure::from)
         };
-        let job = ended(process, args.timeout, Box::pin(making)).await?;
-        Ok(RanBackup::new(
-            &site.target,
+        let job = await_or_cancel(process, args.timeout, Box::pin(work_in_progress)).await?;
+        Ok(OperatorBackupReport::new(
+            &cluster.target,
             kind,
             name,
             job,
-            began.elapsed(),
+            started_at.elapsed(),
         ))
     };
     match run_async(false, work) {
-        Ok(ran) => printer.show(&ran),
-        Err(failure) => printer.fail(&failure),
+        Ok(report) => printer.print_result(&report),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// The server that is backed up, once it has what clients have committed so far.
-async fn order<'a>(
-    site: &'a Site<'_>,
-    seen: &Snapshot,
+/// Builds the backup task for a member, after it has applied what clients have committed so far.
+async fn prepare_backup_task<'a>(
+    cluster: &'a ClusterHandle<'_>,
+    snapshot: &Snapshot,
     ordinal: Ordinal,
-    args: &Create,
-) -> Result<Order<'a>, Failure> {
-    let unseen = |why: Why| {
+    args: &BackupCreateArgs,
+) -> Result<BackupTask<'a>, Failure> {
+    let unobserved_error = |why: Why| {
         Failure::new(
-            Kind::Unobserved,
-            format!("{} cannot be backed up: {why}", seen.pod_name(ordinal)),
+            FailureKind::Unobserved,
+            format!("{} cannot be backed up: {why}", snapshot.pod_name(ordinal)),
         )
     };
+
     let databases = &args.database;
-    let mut order = Order::of(&site.api, seen, ordinal, site.process.clock).map_err(unseen)?;
+    let mut task = BackupTask::for_member(&cluster.api, snapshot, ordinal, cluster.process.clock)
+        .map_err(unobserved_error)?;
     if !args.no_accounts {
-        order.options.accounts = AccountScope::for_databases(databases);
+        task.options.accounts = AccountScope::for_databases(databases);
     }
-    let mut there = contents(&site.api, &order.pod, &awaited(seen, ordinal))
-        .await
-        .map_err(|denied| unseen(denied.into()))?;
-    there.databases = select_databases(there.databases, databases, &order.pod.name)?;
-    there.has_all_databases = Some(databases.is_empty());
-    there.events = events(&site.api, seen).await;
-    Ok(Order {
-        contents: there,
-        ..order
+
+    let mut server_contents =
+        read_server_contents(&cluster.api, &task.pod, &catch_up_target(snapshot, ordinal))
+            .await
+            .map_err(|denied| unobserved_error(denied.into()))?;
+    server_contents.databases =
+        select_databases(server_contents.databases, databases, &task.pod.name)?;
+    server_contents.has_all_databases = Some(databases.is_empty());
+    server_contents.events = read_enabled_events(&cluster.api, snapshot).await;
+    Ok(BackupTask {
+        contents: server_contents,
+        ..task
     })
 }
 
-/// Makes the backup. What remains of a failed one is deleted, also after Ctrl-C.
-async fn stored(
-    place: &Place,
-    method: Method,
-    site: &Site<'_>,
-    seen: &Snapshot,
-    args: &Create,
+/// Makes the backup at `place`. The remains of a failed backup are deleted, even after Ctrl-C.
+async fn create_backup_at(
+    place: &BackupLocation,
+    method: BackupCreationMethod,
+    cluster: &ClusterHandle<'_>,
+    snapshot: &Snapshot,
+    args: &BackupCreateArgs,
     printer: &mut Printer,
-) -> Result<Backup, Failure> {
-    let (api, process) = (&site.api, site.process);
-    let choice = source(seen, args.from.as_ref().map(|pod| pod.0.as_str()))?;
-    let order = Order {
+) -> Result<BackupDescription, Failure> {
+    let api = &cluster.api;
+    let process = cluster.process;
+    let choice = choose_backup_source(snapshot, args.from.as_ref().map(|pod| pod.0.as_str()))?;
+
+    let task = BackupTask {
         method,
-        ..ended(
+        ..await_or_cancel(
             process,
             args.timeout,
-            order(site, seen, choice.ordinal, args),
+            prepare_backup_task(cluster, snapshot, choice.ordinal, args),
         )
         .await?
     };
-    let names: Vec<&str> = order
+
+    let names: Vec<&str> = task
         .contents
         .databases
         .iter()
         .map(|database| database.name.as_str())
         .collect();
-    printer.progress(&format!(
+    printer.print_progress(&format!(
         "backing up {} on {}, {}",
-        listed(&names),
-        order.pod.name,
+        join_database_names(&names),
+        task.pod.name,
         choice.role
     ));
-    let previous = seen
+
+    let previous_size = snapshot
         .last_backup()
         .filter(|last| last.method == method && args.database.is_empty())
         .and_then(|last| last.size_bytes);
-    let expected = previous.map_or(
-        ExpectedSize::Uncompressed(order.contents.data_bytes()),
+    let expected_size = previous_size.map_or(
+        ExpectedSize::Uncompressed(task.contents.data_bytes()),
         ExpectedSize::About,
     );
     let explain = |failure: Failure| Failure {
         message: format!("the backup failed: {}", failure.message),
         ..failure
     };
+
     match place {
-        Place::Snapshot(name) => {
-            let claim = seen
-                .data_claim(choice.ordinal)
-                .map_err(|why| Failure::new(Kind::Refused, why).hint("use --method physical"))?;
-            let datadir = seen.folders(choice.ordinal).swap_remove(0).path;
-            let snapshot = NewSnapshot::new(
+        BackupLocation::Snapshot(name) => {
+            let claim = snapshot.data_pvc_name(choice.ordinal).map_err(|why| {
+                Failure::new(FailureKind::Refused, why).hint("use --method physical")
+            })?;
+            let datadir = snapshot.server_folders(choice.ordinal).swap_remove(0).path;
+            let volume_snapshot = PendingVolumeSnapshot::new(
                 api,
                 name,
                 args.snapshot_class.as_deref(),
                 process.pace.check,
             );
-            let making = async {
-                snapshot
-                    .take(&order, &claim, &datadir, |text| printer.progress(text))
+            let work_in_progress = async {
+                volume_snapshot
+                    .take_snapshot(&task, &claim, &datadir, |text| printer.print_progress(text))
                     .await
-                    .map_err(|why| explain(failed(&why)))
+                    .map_err(|why| explain(failure_from_why(&why)))
             };
-            let made = ended(process, args.timeout, Box::pin(making)).await;
-            snapshot.abandon().await;
-            made
+            let result = await_or_cancel(process, args.timeout, Box::pin(work_in_progress)).await;
+            volume_snapshot.delete_if_incomplete().await;
+            result
         }
         _ if place.is_stream() => {
             let stdout = StreamWriter(printer.take_stdout());
-            let making = async {
-                let made = order.stream(stdout, printer.transfer(expected)).await;
-                made.map_err(|error| explain(error.into()))
+            let work_in_progress = async {
+                let result = task
+                    .stream_to(stdout, printer.transfer_progress_reporter(expected_size))
+                    .await;
+                result.map_err(|error| explain(error.into()))
             };
-            ended(process, args.timeout, Box::pin(making)).await
+            await_or_cancel(process, args.timeout, Box::pin(work_in_progress)).await
         }
         _ => {
             let path = place.path();
-            let making = async |storage: &dyn Storage| {
-                if storage.find(&path).await?.is_some() {
+            let work_in_progress = async |storage: &dyn Storage| {
+                if storage.find_file(&path).await?.is_some() {
                     return Err(StorageError::Exists(place.to_string()).into());
                 }
-                let made = order
-                    .store(storage, &path, printer.transfer(expected))
+                let result = task
+                    .create_in_storage(
+                        storage,
+                        &path,
+                        printer.transfer_progress_reporter(expected_size),
+                    )
                     .await;
-                made.map_err(|error| explain(error.into()))
+                result.map_err(|error| explain(error.into()))
             };
-            let beside = Beside {
+            let helper_args = HelperPodArgs {
                 timeout: args.timeout,
-                ..Beside::default()
+                ..HelperPodArgs::default()
             };
-            let storages = site.storages(&beside);
+            let storages = cluster.storage_opener(&helper_args);
             storages
-                .open(place, Access::Write, making)
+                .with_storage(place, StorageAccess::Write, work_in_progress)
                 .await
                 .map_err(note_no_backup)
         }
     }
 }
 
-/// Checks what can be checked of a new backup without opening its storage.
-pub(super) fn ensure_can_create(place: &Place) -> Result<(), Failure> {
+/// Checks what can be checked about a new backup's place without opening its storage.
+pub(super) fn ensure_can_create(place: &BackupLocation) -> Result<(), Failure> {
     match place {
-        Place::Snapshot(_) => Ok(()),
+        BackupLocation::Snapshot(_) => Ok(()),
         _ if place.is_stream() => Ok(()),
         _ => {
-            FileFormat::of_name(&place.path())
-                .map_err(|error| Failure::new(Kind::Usage, error.to_string()))?;
+            FileFormat::from_file_name(&place.path())
+                .map_err(|error| Failure::new(FailureKind::Usage, error.to_string()))?;
             match place {
-                Place::Local(file) => free(file),
+                BackupLocation::Local(file) => ensure_can_create_file(file),
                 _ => Ok(()),
             }
         }
     }
 }
 
-/// Whether the file and its description can be created without replacing another file.
-pub(in crate::commands) fn free(file: &Path) -> Result<(), Failure> {
+/// Checks that a local file and its description can be created without replacing another file.
+pub(in crate::commands) fn ensure_can_create_file(file: &Path) -> Result<(), Failure> {
     if let Some(folder) = file
         .parent()
         .filter(|folder| *folder != Path::new("") && !folder.is_dir())
     {
         return Err(Failure::new(
-            Kind::Usage,
+            FailureKind::Usage,
             format!("there is no folder {}", folder.display()),
         ));
     }
+
     if file.exists() {
-        return Err(
-            Failure::new(Kind::Usage, format!("{} exists already", file.display()))
-                .hint("name a file that does not exist"),
-        );
+        return Err(Failure::new(
+            FailureKind::Usage,
+            format!("{} exists already", file.display()),
+        )
+        .hint("name a file that does not exist"));
     }
 
     let description = format!("{}.json", file.display());
-    let is_description = |text: String| readable(&text).is_ok();
+    let is_description = |text: String| parse_description_json(&text).is_ok();
     if Path::new(&description).exists()
         && !fs::read_to_string(&description).is_ok_and(is_description)
     {
         let message = format!("{description} would be replaced by the description of the backup");
-        return Err(Failure::new(Kind::Usage, message).hint("choose another name"));
+        return Err(Failure::new(FailureKind::Usage, message).hint("choose another name"));
     }
+
     Ok(())
 }

@@ -1,114 +1,130 @@
-//! `backup errant`.
+//! The `backup errant` command.
 
 use std::path::Path;
 
 use crate::api::{Api, PodRef};
-use crate::carry_out::backup::errant::save;
-use crate::carry_out::prepare::unseen;
-use crate::cli::Request;
-use crate::cli::backup::SaveErrant;
-use crate::commands::cluster::{member, no_member};
-use crate::decide::errant::{self, primary_for};
-use crate::failure::{Exit, Failure, Kind};
+use crate::carry_out::backup::errant::save_errant_transactions;
+use crate::carry_out::prepare::unknown_fact_failure;
+use crate::cli::CommandLine;
+use crate::cli::backup::BackupErrantArgs;
+use crate::commands::cluster::{fail_invalid_pod_name, parse_pod_name};
+use crate::decide::errant::{self, primary_to_compare_with};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::errant::SavedTransactions;
 use crate::process::{Process, run_async};
 
-use super::create::free;
-use super::site::Site;
+use super::cluster::ClusterHandle;
+use super::create::ensure_can_create_file;
 
-/// `backup errant`.
-pub fn errant(
-    request: &Request,
-    args: &SaveErrant,
+/// Runs `backup errant`.
+pub fn run_backup_errant(
+    request: &CommandLine,
+    args: &BackupErrantArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
     let pod = &args.pod.0;
-    let Some((set, ordinal)) = member(pod) else {
-        return no_member(pod, printer);
+    let Some((cluster_name, ordinal)) = parse_pod_name(pod) else {
+        return fail_invalid_pod_name(pod, printer);
     };
+
     let work = async {
-        let site = Site::find(
+        let cluster = ClusterHandle::find(
             request,
-            Some(&TargetName::Any(set.to_owned())),
+            Some(&TargetName::Any(cluster_name.to_owned())),
             None,
             process,
         )
         .await?;
-        let depth = Depth {
-            exec: true,
+        let depth = ObserveOptions {
+            should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let mut seen = observe::cluster(&site.api, &site.target, depth).await?;
-        let roles = format!("`kubectl mariadb status {set}` shows the pods and their roles");
-        let member = seen.members.get(&ordinal);
+        let mut snapshot = observe::observe_cluster(&cluster.api, &cluster.target, depth).await?;
+
+        let roles_hint =
+            format!("`kubectl mariadb status {cluster_name}` shows the pods and their roles");
+        let member = snapshot.members.get(&ordinal);
         let member = member.ok_or_else(|| {
-            Failure::new(Kind::NotFound, format!("{set} has no pod {pod}")).hint(roles.clone())
-        })?;
-        member.server.known().map_err(|why| unseen(why.clone()))?;
-        let primary = primary_for(&seen, ordinal).ok_or_else(|| {
             Failure::new(
-                Kind::Refused,
-                format!("no other server of {set} is a primary that {pod} could be compared with"),
+                FailureKind::NotFound,
+                format!("{cluster_name} has no pod {pod}"),
             )
-            .hint(roles)
+            .hint(roles_hint.clone())
         })?;
+        member
+            .server
+            .known()
+            .map_err(|why| unknown_fact_failure(why.clone()))?;
+        let primary = primary_to_compare_with(&snapshot, ordinal).ok_or_else(|| {
+            Failure::new(
+                FailureKind::Refused,
+                format!("no other server of {cluster_name} is a primary that {pod} could be compared with"),
+            )
+            .hint(roles_hint)
+        })?;
+
         Box::pin(save_errant(
-            &site.api,
-            &mut seen,
+            &cluster.api,
+            &mut snapshot,
             depth,
             (ordinal, primary),
             &args.to,
         ))
         .await
     };
+
     match run_async(process.signals, work) {
-        Ok(saved) => printer.show(&saved),
-        Err(failure) => printer.fail(&failure),
+        Ok(saved) => printer.print_result(&saved),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// Saves what the server of `ordinal` has and `primary` lacks. If there is nothing, no file is created.
+/// Saves the transactions that the server of `ordinal` has and `primary` lacks. If there are none,
+/// no file is created.
 pub(in crate::commands) async fn save_errant(
     api: &Api,
-    seen: &mut Snapshot,
-    depth: Depth,
+    snapshot: &mut Snapshot,
+    depth: ObserveOptions,
     (ordinal, primary): (Ordinal, Ordinal),
     file: &Path,
 ) -> Result<SavedTransactions, Failure> {
-    free(file)?;
-    observe::binary_logs(api, seen, depth).await;
-    let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-    let failed = |kind, why| {
-        let (name, pod) = (&seen.target.name, &pod.name);
+    ensure_can_create_file(file)?;
+    observe::add_binlog_starts(api, snapshot, depth).await;
+
+    let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+    let not_saved_error = |kind, why| {
+        let name = &snapshot.target.name;
+        let pod = &pod.name;
         Failure::new(kind, format!("the transactions of {pod} were not all saved: {why}"))
             .hint(format!("save all of its data instead: `kubectl mariadb backup create {name} --from {pod} --to {pod}.sql`"))
     };
-    let gtids =
-        errant::errant(seen, ordinal, primary).map_err(|why| failed(Kind::Unobserved, why))?;
-    let nothing = SavedTransactions::none(seen, ordinal, primary);
+    let gtids = errant::errant_transactions(snapshot, ordinal, primary)
+        .map_err(|why| not_saved_error(FailureKind::Unobserved, why))?;
+    let empty_report = SavedTransactions::empty(snapshot, ordinal, primary);
     if gtids.is_empty() {
-        return Ok(nothing);
+        return Ok(empty_report);
     }
-    let extracted = save(api, &pod, &gtids, file)
+
+    let extracted = save_errant_transactions(api, &pod, &gtids, file)
         .await
-        .map_err(|why| failed(Kind::Other, why))?;
-    let lack = match errant::is_logged(seen, ordinal, &gtids) {
-        Some(true) => return Ok(nothing.with(file, &extracted)),
+        .map_err(|why| not_saved_error(FailureKind::Other, why))?;
+    let incompleteness = match errant::binlog_contains_all(snapshot, ordinal, &gtids) {
+        Some(true) => return Ok(empty_report.with_saved_file(file, &extracted)),
         Some(false) => "earlier ones were purged from its binary log",
         None => "it is unknown whether earlier ones were purged from its binary log",
     };
-    Err(failed(
-        Kind::Other,
+    Err(not_saved_error(
+        FailureKind::Other,
         Why::Failed(format!(
-            "{} has the last {}, but {lack}",
+            "{} has the last {}, but {incompleteness}",
             file.display(),
             extracted.count
         )),

@@ -1,163 +1,189 @@
-//! `backup extract`.
+//! The `backup extract` command.
 
 use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::carry_out::backup::drill::Drill;
-use crate::carry_out::backup::logs::Changes;
+use crate::carry_out::backup::logs::BinlogChanges;
 use crate::carry_out::backup::storage::stream::StreamWriter;
-use crate::carry_out::backup::{DumpOptions, Order, To};
-use crate::cli::Request;
-use crate::cli::backup::{Beside, Extract};
+use crate::carry_out::backup::temporary_server::TemporaryServer;
+use crate::carry_out::backup::{BackupTask, DumpOptions};
+use crate::cli::CommandLine;
+use crate::cli::backup::{BackupExtractArgs, HelperPodArgs};
 use crate::decide::backup::databases::select_databases;
-use crate::decide::backup::logs::scope::Scope;
+use crate::decide::backup::logs::scope::BackupScope;
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::route::MemberTraffic;
 use crate::failure::{Exit, Failure};
-use crate::model::backup::place::Place;
-use crate::model::backup::{Backup, Method, listed};
+use crate::model::backup::place::BackupLocation;
+use crate::model::backup::{BackupCreationMethod, BackupDescription, join_database_names};
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
+use super::accessible::AccessibleBackup;
+use super::cluster::{ClusterHandle, failure_from_why};
 use super::create::ensure_can_create;
-use super::near::Near;
-use super::site::{Site, failed};
-use super::storages::Storages;
-use super::stored::Rehearsal;
+use super::list_and_verify::TrialRestore;
+use super::storages::StorageOpener;
 
-/// `backup extract`.
-pub fn extract(
-    request: &Request,
-    args: &Extract,
+/// Runs `backup extract`.
+pub fn run_backup_extract(
+    request: &CommandLine,
+    args: &BackupExtractArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
     let work = async {
-        ensure_can_create(&Place::Local(args.to.clone()))?;
-        let storages = Storages::new(request, &args.beside, process);
-        let near = Near::get(&args.file, &storages, printer).await?;
-        let site = Site::find(request, args.beside.like.as_ref(), near.cluster(), process).await?;
-        let extraction = Extraction {
-            near: &near,
-            to: &args.to,
+        ensure_can_create(&BackupLocation::Local(args.to.clone()))?;
+        let storages = StorageOpener::new(request, &args.beside, process);
+        let source = AccessibleBackup::prepare(&args.file, &storages, printer).await?;
+        let cluster = ClusterHandle::find(
+            request,
+            args.beside.like.as_ref(),
+            source.origin_cluster_name(),
+            process,
+        )
+        .await?;
+        let extraction = DumpExtraction {
+            source: &source,
+            output_path: &args.to,
             to_time: args.to_time,
             databases: &args.database,
         };
         extraction
-            .run(&site, &args.beside, request.pod_timeout, printer)
+            .run(&cluster, &args.beside, request.pod_timeout, printer)
             .await
     };
+
     match run_async(false, work) {
-        Ok(backup) => printer.show_new_backup(&Place::Local(args.to.clone()), &backup),
-        Err(failure) => printer.fail(&failure),
+        Ok(backup) => printer.show_new_backup(&BackupLocation::Local(args.to.clone()), &backup),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// What of a backup becomes a dump.
-pub(in crate::commands) struct Extraction<'a> {
-    pub near: &'a Near,
-    pub to: &'a Path,
+/// A request to turn a backup, or some of its databases, into a dump.
+pub(in crate::commands) struct DumpExtraction<'a> {
+    pub source: &'a AccessibleBackup,
+    pub output_path: &'a Path,
     pub to_time: Option<Timestamp>,
-    /// Empty: all.
+    /// The databases to extract. If this is empty, all are extracted.
     pub databases: &'a [String],
 }
 
-impl Extraction<'_> {
+impl DumpExtraction<'_> {
     pub(in crate::commands) async fn run(
         self,
-        site: &Site<'_>,
-        beside: &Beside,
+        cluster: &ClusterHandle<'_>,
+        helper_args: &HelperPodArgs,
         pod_timeout: Duration,
         printer: &mut Printer,
-    ) -> Result<Backup, Failure> {
+    ) -> Result<BackupDescription, Failure> {
         let changes = match self.to_time {
             Some(until) => Some((
                 until,
-                Box::pin(site.changes_until(&self.near.named, until, beside, pod_timeout, printer))
-                    .await?,
+                Box::pin(cluster.changes_until(
+                    &self.source.original_place,
+                    until,
+                    helper_args,
+                    pod_timeout,
+                    printer,
+                ))
+                .await?,
             )),
             None => None,
         };
-        let extracting = async |drill: &Drill, backup: &Backup, printer: &mut Printer| {
-            let as_of = match &changes {
-                Some((until, changes)) => {
-                    (*until, Some(apply_changes(drill, changes, printer).await?))
+
+        let dump_from_server =
+            async |server: &TemporaryServer, backup: &BackupDescription, printer: &mut Printer| {
+                let as_of = match &changes {
+                    Some((until, changes)) => {
+                        (*until, Some(apply_changes(server, changes, printer).await?))
+                    }
+                    None => (backup.as_of(), backup.gtid.clone()),
+                };
+
+                let mut contents = server
+                    .read_contents()
+                    .await
+                    .map_err(|why| failure_from_why(&why))?;
+                contents.databases =
+                    select_databases(contents.databases, self.databases, "the backup")?;
+                contents.has_all_databases = Some(
+                    self.databases.is_empty()
+                        && BackupScope::from_backup(backup).has_all_user_databases(),
+                );
+                contents.events.clone_from(&backup.contents.events);
+
+                let names: Vec<&str> = contents
+                    .databases
+                    .iter()
+                    .map(|database| database.name.as_str())
+                    .collect();
+                printer.print_progress(&format!(
+                    "dumping {} from the temporary server to {}",
+                    join_database_names(&names),
+                    self.output_path.display()
+                ));
+
+                let stdout = (self.output_path == Path::new("-")).then(|| printer.take_stdout());
+                let report_bytes = printer
+                    .transfer_progress_reporter(ExpectedSize::Uncompressed(contents.data_bytes()));
+                let loaded = server.loaded_dump.get();
+                let task = BackupTask {
+                    api: server.api(),
+                    pod: server.pod.clone(),
+                    ip: None,
+                    member_traffic: MemberTraffic::Unknown,
+                    method: BackupCreationMethod::Logical,
+                    has_binlog: false,
+                    contents,
+                    options: DumpOptions {
+                        accounts: AccountScope::for_databases(self.databases),
+                        is_write_free: true,
+                        is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
+                        extra_views: loaded
+                            .map_or_else(Vec::new, |loaded| loaded.rejected_views.clone()),
+                        inherited_omissions: backup.omissions.clone(),
+                        ..DumpOptions::default()
+                    },
+                    origin: backup.origin.clone(),
+                    galera_position: backup.galera_position,
+                    frozen_at: Some(as_of),
+                    clock: cluster.process.clock,
+                };
+
+                if let Some(stdout) = stdout {
+                    return Ok(task.stream_to(StreamWriter(stdout), report_bytes).await?);
                 }
-                None => (backup.as_of(), backup.gtid.clone()),
+                task.create_local_file(self.output_path, report_bytes)
+                    .await
+                    .map_err(|why| failure_from_why(&why))
             };
-            let mut contents = drill.contents().await.map_err(|why| failed(&why))?;
-            contents.databases =
-                select_databases(contents.databases, self.databases, "the backup")?;
-            contents.has_all_databases =
-                Some(self.databases.is_empty() && Scope::of(backup).is_complete());
-            contents.events.clone_from(&backup.contents.events);
-            let names: Vec<&str> = contents
-                .databases
-                .iter()
-                .map(|database| database.name.as_str())
-                .collect();
-            printer.progress(&format!(
-                "dumping {} from the temporary server to {}",
-                listed(&names),
-                self.to.display()
-            ));
-            let stdout = (self.to == Path::new("-")).then(|| printer.take_stdout());
-            let told = printer.transfer(ExpectedSize::Uncompressed(contents.data_bytes()));
-            let loaded = drill.loaded.get();
-            let order = Order {
-                api: drill.api(),
-                pod: drill.pod.clone(),
-                ip: None,
-                member_traffic: MemberTraffic::Unknown,
-                method: Method::Logical,
-                has_binlog: false,
-                contents,
-                options: DumpOptions {
-                    accounts: AccountScope::for_databases(self.databases),
-                    is_frozen: true,
-                    is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
-                    extra_views: loaded
-                        .map_or_else(Vec::new, |loaded| loaded.unloaded_views.clone()),
-                    left_out: backup.left_out.clone(),
-                    ..DumpOptions::default()
-                },
-                origin: backup.origin.clone(),
-                galera_position: backup.galera_position,
-                as_of: Some(as_of),
-                clock: site.process.clock,
-            };
-            if let Some(stdout) = stdout {
-                return Ok(order.stream(StreamWriter(stdout), told).await?);
-            }
-            order
-                .make(To::Local(self.to), told)
-                .await
-                .map_err(|why| failed(&why))
-        };
-        let (_, _, made) = Rehearsal {
-            near: self.near,
-            starts: true,
+
+        let (_, _, extracted_backup) = TrialRestore {
+            source: self.source,
+            should_start_server: true,
             default_database: self.databases.first().map(String::as_str),
-            accepts: &|_| Ok(()),
+            validate: &|_| Ok(()),
         }
-        .run(site, beside, printer, extracting)
+        .run(cluster, helper_args, printer, dump_from_server)
         .await?;
-        Ok(made)
+        Ok(extracted_backup)
     }
 }
 
 /// Applies the changes since the backup, and returns the GTID position that was reached.
 async fn apply_changes(
-    drill: &Drill,
-    changes: &Changes,
+    server: &TemporaryServer,
+    changes: &BinlogChanges,
     printer: &mut Printer,
 ) -> Result<String, Failure> {
-    printer.progress("applying the changes from the binary logs");
-    drill.replay(changes).await.map_err(|why| {
-        failed(&why).hint("choose an earlier time or another backup, or leave out --to-time")
+    printer.print_progress("applying the changes from the binary logs");
+    server.replay_changes(changes).await.map_err(|why| {
+        failure_from_why(&why)
+            .hint("choose an earlier time or another backup, or leave out --to-time")
     })?;
     Ok(changes.history.position.to_string())
 }

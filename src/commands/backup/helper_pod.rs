@@ -3,23 +3,24 @@
 use std::time::Duration;
 
 use crate::api::Api;
-use crate::api::writes::{Denied, Resource, read};
-use crate::carry_out::helper::Helpers;
+use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
+use crate::carry_out::helper::HelperRunner;
 use crate::decide::helper::Helper;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
-use crate::process::{Process, limited, until_interrupted};
+use crate::process::{Process, until_interrupted, with_time_limit};
 
-use super::site::failed;
+use super::cluster::failure_from_why;
 
-/// The end of the name of a helper: several commands may run at the same time.
-pub(super) fn helper_mark(process: &Process) -> String {
+/// Returns the suffix for the name of a helper pod. It differs between commands, because several
+/// may run at the same time.
+pub(super) fn helper_name_suffix(process: &Process) -> String {
     process.session().chars().take(5).collect()
 }
 
-/// Does `work` with the pod of the first of `candidates` that the API server accepts. The pod is
-/// removed in any case.
+/// Runs `work` with the pod of the first of `candidates` that the API server accepts. The pod is
+/// always removed afterwards.
 pub(super) async fn with_helper_pod<T, F: Future<Output = Result<T, Failure>>>(
     api: &Api,
     process: &Process,
@@ -27,41 +28,42 @@ pub(super) async fn with_helper_pod<T, F: Future<Output = Result<T, Failure>>>(
     timeout: Duration,
     work: impl FnOnce(Pod) -> F,
 ) -> Result<T, Failure> {
-    let helpers = Helpers::new(api, api.namespace(), process.clock, process.pace.check);
-    ensure_claims_exist(api, &candidates[0]).await?;
-    let helper = first_accepted(&helpers, candidates).await?;
+    let helpers = HelperRunner::new(api, api.namespace(), process.clock, process.pace.check);
+    ensure_pvcs_exist(api, &candidates[0]).await?;
+    let helper = first_accepted_helper(&helpers, candidates).await?;
 
     let working = async {
         let result = helpers.with_pod(helper, work).await;
-        result.map_err(|why| failed(&why))?
+        result.map_err(|why| failure_from_why(&why))?
     };
-    let working = limited(timeout, "nothing was made", Box::pin(working));
+    let working = with_time_limit(timeout, "nothing was made", Box::pin(working));
     let result = until_interrupted(process.signals, working).await;
 
-    // Also after Ctrl-C. After a second one, the pod ends at its own deadline.
+    // Remove the pod even after Ctrl-C. After a second Ctrl-C, the pod ends at its own deadline.
     let removing = async { Ok(Box::pin(helpers.remove_all()).await) };
-    let remaining = until_interrupted(process.signals, removing).await;
-    let remaining = remaining.unwrap_or_else(|_| vec![helper.name.clone()]);
+    let remaining_pods = until_interrupted(process.signals, removing).await;
+    let remaining_pods = remaining_pods.unwrap_or_else(|_| vec![helper.name.clone()]);
+
     result.map_err(|mut failure| {
-        if failure.kind == Kind::Interrupted {
-            failure = failure.and("the cluster was not changed");
+        if failure.kind == FailureKind::Interrupted {
+            failure = failure.with_detail("the cluster was not changed");
         }
-        if remaining.is_empty() {
+        if remaining_pods.is_empty() {
             return failure;
         }
-        let names = remaining.join(", ");
-        failure.and(&format!("not removed yet: {names}, which ends by itself"))
+        let names = remaining_pods.join(", ");
+        failure.with_detail(&format!("not removed yet: {names}, which ends by itself"))
     })
 }
 
-async fn first_accepted<'h>(
-    helpers: &Helpers<'_>,
+async fn first_accepted_helper<'h>(
+    helpers: &HelperRunner<'_>,
     candidates: &'h [Helper],
 ) -> Result<&'h Helper, Failure> {
-    let mut denial = Denied::Gone;
+    let mut denial = ChangeFailure::NotFound;
     for helper in candidates {
         match helpers
-            .prove(std::slice::from_ref(helper))
+            .find_rejected(std::slice::from_ref(helper))
             .await
             .pop_first()
         {
@@ -69,30 +71,35 @@ async fn first_accepted<'h>(
             Some((_, denied)) => denial = denied,
         }
     }
+
     Err(explain_denial(denial))
 }
 
-/// A pod would wait for a PVC that does not exist.
-async fn ensure_claims_exist(api: &Api, helper: &Helper) -> Result<(), Failure> {
+/// Fails if a PVC of the helper does not exist, because its pod would keep waiting for it.
+async fn ensure_pvcs_exist(api: &Api, helper: &Helper) -> Result<(), Failure> {
     let namespace = api.namespace();
     for (claim, _) in &helper.claims {
-        if read(api, Resource::Claims, namespace, claim).await == Err(Denied::Gone) {
+        if read_object(api, ResourceKind::Claims, namespace, claim).await
+            == Err(ChangeFailure::NotFound)
+        {
             let text = format!("there is no PVC {claim} in namespace {namespace}");
-            return Err(Failure::new(Kind::NotFound, text).hint("`kubectl get pvc` shows them"));
+            return Err(
+                Failure::new(FailureKind::NotFound, text).hint("`kubectl get pvc` shows them")
+            );
         }
     }
     Ok(())
 }
 
-fn explain_denial(denied: Denied) -> Failure {
+fn explain_denial(denied: ChangeFailure) -> Failure {
     match denied {
-        Denied::Forbidden(permission) => Failure::new(
-            Kind::Forbidden,
+        ChangeFailure::Forbidden(permission) => Failure::new(
+            FailureKind::Forbidden,
             "a helper pod is required, and you may not create one".to_owned(),
         )
         .hint(format!("you need the permission to {permission}")),
         denied => Failure::new(
-            Kind::Other,
+            FailureKind::Other,
             format!(
                 "a helper pod is required, and the API server rejects it: {}",
                 Why::from(denied)

@@ -1,143 +1,180 @@
-//! `backup logs`, and the binary logs for `--to-time`.
+//! The `backup logs` command, and the binary logs for `--to-time`.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::carry_out::backup::logs::{Changes, LogCollection, LogsError, StoredLogs, copy_logs};
+use crate::carry_out::backup::logs::{
+    BinlogChanges, BinlogCollection, BinlogError, StoredBinlogs, copy_logs,
+};
 use crate::carry_out::backup::storage::Storage;
 use crate::carry_out::backup::storage::local::LocalStorage;
-use crate::cli::Request;
-use crate::cli::backup::{Beside, CopyLogs};
-use crate::decide::backup::logs::Base;
-use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::place::Place;
-use crate::model::backup::{Backup, Method};
+use crate::cli::CommandLine;
+use crate::cli::backup::{BackupLogsArgs, HelperPodArgs};
+use crate::decide::backup::logs::ReplayBase;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::backup::place::BackupLocation;
+use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::backup_logs::BackupLogs;
-use crate::process::{Process, limited, run_async, until_interrupted};
+use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
-use super::near::Near;
-use super::site::Site;
-use super::storages::{Access, Storages, file_path};
+use super::accessible::AccessibleBackup;
+use super::cluster::ClusterHandle;
+use super::storages::{StorageAccess, StorageOpener, single_backup_path};
 
-/// `backup logs`.
-pub fn logs(request: &Request, args: &CopyLogs, process: &Process, printer: &mut Printer) -> Exit {
-    let beside = Beside {
+/// Runs `backup logs`.
+pub fn run_backup_logs(
+    request: &CommandLine,
+    args: &BackupLogsArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let helper_args = HelperPodArgs {
         timeout: args.timeout,
-        ..Beside::default()
+        ..HelperPodArgs::default()
     };
     let work = async {
-        let (place, path) = (&args.file, file_path(&args.file)?);
-        if matches!(place, Place::Snapshot(_)) {
+        let place = &args.file;
+        let path = single_backup_path(&args.file)?;
+        if matches!(place, BackupLocation::Snapshot(_)) {
             let failure = Failure::new(
-                Kind::Usage,
+                FailureKind::Usage,
                 "no files can be stored beside a VolumeSnapshot",
             );
             return Err(failure.hint("make a backup in a file, on a PVC or in a bucket"));
         }
 
         let copying = async |storage: &dyn Storage| {
-            let backup = storage.describe(&path).await?;
-            Base::of(&backup)?;
-            let cluster = backup
+            let backup = storage.describe_backup(&path).await?;
+            ReplayBase::from_backup(&backup)?;
+            let origin_name = backup
                 .origin
                 .as_ref()
                 .map(|origin| TargetName::Any(origin.name.clone()));
-            let site = Site::find(request, cluster.as_ref(), None, process).await?;
-            let seen = site.with_logs(request.pod_timeout).await?;
+            let cluster = ClusterHandle::find(request, origin_name.as_ref(), None, process).await?;
+            let snapshot = cluster
+                .observe_with_binary_logs(request.pod_timeout)
+                .await?;
 
-            let stored = StoredLogs::of(storage, &path);
-            let copied = copy_logs(&site.api, &seen, &backup, &stored, |text| {
-                printer.progress(text);
+            let stored_logs = StoredBinlogs::for_backup(storage, &path);
+            let copied = copy_logs(&cluster.api, &snapshot, &backup, &stored_logs, |text| {
+                printer.print_progress(text);
             })
             .await;
             let copied = copied.map_err(|error| match error {
-                LogsError::Discontinuity(error) if error.is_final() => Failure::from(error).hint(format!(
+                BinlogError::Discontinuity(error) if error.is_permanent() => Failure::from(error).hint(format!(
                     "the stored logs are unchanged; make a new backup with `kubectl mariadb backup create {}`, and copy its logs",
-                    site.target.name
+                    cluster.target.name
                 )),
                 error => error.into(),
             })?;
-            Ok(BackupLogs::new(place.to_string(), stored.display(), copied))
+            Ok(BackupLogs::new(
+                place.to_string(),
+                stored_logs.display_name(),
+                copied,
+            ))
         };
-        Storages::new(request, &beside, process)
-            .open(place, Access::Write, copying)
+        StorageOpener::new(request, &helper_args, process)
+            .with_storage(place, StorageAccess::Write, copying)
             .await
     };
+
     match run_async(false, work) {
-        Ok(copied) => printer.show(&copied),
-        Err(failure) => printer.fail(&failure),
+        Ok(copied) => printer.print_result(&copied),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// The description of a backup that `accepts` accepts, and the logs that are stored beside it.
-pub(super) async fn read_stored(
-    storages: &Storages<'_>,
-    place: &Place,
-    accepts: impl FnOnce(&Backup) -> Result<(), Failure>,
+/// Reads the description of a backup, checks it with `validate`, and reads the binary logs that are
+/// stored beside it.
+pub(super) async fn read_backup_and_stored_logs(
+    storages: &StorageOpener<'_>,
+    place: &BackupLocation,
+    validate: impl FnOnce(&BackupDescription) -> Result<(), Failure>,
     printer: &mut Printer,
-) -> Result<(Backup, LogCollection), Failure> {
-    let path = file_path(place)?;
+) -> Result<(BackupDescription, BinlogCollection), Failure> {
+    let path = single_backup_path(place)?;
     let reading = async |storage: &dyn Storage| {
-        let backup = storage.describe(&path).await?;
-        accepts(&backup)?;
+        let backup = storage.describe_backup(&path).await?;
+        validate(&backup)?;
         let logs = match backup.method {
-            Method::Snapshot => LogCollection::empty()?,
+            BackupCreationMethod::Snapshot => BinlogCollection::empty()?,
             _ => {
-                LogCollection::read(&StoredLogs::of(storage, &path), |text| {
-                    printer.progress(text);
+                BinlogCollection::from_stored(&StoredBinlogs::for_backup(storage, &path), |text| {
+                    printer.print_progress(text);
                 })
                 .await?
             }
         };
         Ok((backup, logs))
     };
-    storages.open(place, Access::Read, reading).await
+    storages
+        .with_storage(place, StorageAccess::Read, reading)
+        .await
 }
 
-impl Site<'_> {
-    /// The changes from the backup at `place` up to and including the second `until`.
+impl ClusterHandle<'_> {
+    /// Collects the changes from the backup at `place` up to and including the second `until`.
     pub(in crate::commands) async fn changes_until(
         &self,
-        place: &Place,
+        place: &BackupLocation,
         until: Timestamp,
-        beside: &Beside,
+        helper_args: &HelperPodArgs,
         pod_timeout: Duration,
         printer: &mut Printer,
-    ) -> Result<Changes, Failure> {
-        let seen = self.with_logs(pod_timeout).await?;
-        let accepts = |backup: &Backup| Ok(Base::for_time(backup, until, seen.taken).map(drop)?);
-        let (backup, logs) = read_stored(&self.storages(beside), place, accepts, printer).await?;
+    ) -> Result<BinlogChanges, Failure> {
+        let snapshot = self.observe_with_binary_logs(pod_timeout).await?;
+        let validate = |backup: &BackupDescription| {
+            Ok(ReplayBase::for_target_time(backup, until, snapshot.taken_at).map(drop)?)
+        };
+        let (backup, logs) = read_backup_and_stored_logs(
+            &self.storage_opener(helper_args),
+            place,
+            validate,
+            printer,
+        )
+        .await?;
 
-        let finding = logs.changes_until(&self.api, &seen, &backup, until, |text| {
-            printer.progress(text);
+        let collecting = logs.changes_until(&self.api, &snapshot, &backup, until, |text| {
+            printer.print_progress(text);
         });
-        let finding = limited(beside.timeout, "nothing was made", Box::pin(finding));
-        let changes = until_interrupted(self.process.signals, finding).await?;
-        for line in changes.report() {
-            printer.progress(&line);
+        let collecting = with_time_limit(
+            helper_args.timeout,
+            "nothing was made",
+            Box::pin(collecting),
+        );
+        let changes = until_interrupted(self.process.signals, collecting).await?;
+        for line in changes.progress_lines() {
+            printer.print_progress(&line);
         }
+
         Ok(changes)
     }
 }
 
-impl Near {
-    /// Copies the stored logs of a backup in a bucket, too, so that an operation finds them.
-    pub(in crate::commands) async fn fetch_logs(
+impl AccessibleBackup {
+    /// If the backup was copied to this machine, copies its stored binary logs too, so that an
+    /// operation finds them.
+    pub(in crate::commands) async fn download_stored_logs(
         &self,
-        storages: &Storages<'_>,
+        storages: &StorageOpener<'_>,
     ) -> Result<(), Failure> {
-        if self.place == self.named {
+        if self.readable_place == self.original_place {
             return Ok(());
         }
+
         let copying = async |storage: &dyn Storage| {
-            let copy = StoredLogs::of(&LocalStorage, &self.place.path());
-            Ok(StoredLogs::of(storage, &self.named.path())
-                .copy_to(&copy)
-                .await?)
+            let copy = StoredBinlogs::for_backup(&LocalStorage, &self.readable_place.path());
+            Ok(
+                StoredBinlogs::for_backup(storage, &self.original_place.path())
+                    .copy_to(&copy)
+                    .await?,
+            )
         };
-        storages.open(&self.named, Access::Read, copying).await
+        storages
+            .with_storage(&self.original_place, StorageAccess::Read, copying)
+            .await
     }
 }

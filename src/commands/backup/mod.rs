@@ -1,34 +1,34 @@
-//! `backup …`.
+//! The `backup` subcommands.
 
+mod accessible;
+mod cluster;
 mod confirm;
 mod create;
 mod errant;
 mod extract;
 mod foreign_dump;
 mod helper_pod;
+mod list_and_verify;
 mod logs;
-mod near;
 mod operator_restore;
 mod prune;
 mod restore_source;
 mod schedule;
 mod show;
-mod site;
 mod storages;
-mod stored;
 
-pub use create::create;
-pub(super) use create::free;
-pub use errant::errant;
+pub(super) use accessible::AccessibleBackup;
+pub(super) use cluster::ClusterHandle;
+pub(super) use create::ensure_can_create_file;
+pub use create::run_backup_create;
+pub use errant::run_backup_errant;
 pub(super) use errant::save_errant;
-pub(super) use extract::Extraction;
-pub use extract::extract;
-pub use logs::logs;
-pub(super) use near::Near;
+pub(super) use extract::DumpExtraction;
+pub use extract::run_backup_extract;
+pub use list_and_verify::{run_backup_list, run_backup_verify};
+pub use logs::run_backup_logs;
 pub(super) use operator_restore::restore_by_operator;
-pub use prune::prune;
+pub use prune::run_backup_prune;
 pub use restore_source::resolve_restore_source;
-pub use schedule::schedule;
-pub use show::show;
-pub(super) use site::Site;
-pub use stored::{list, verify};
+pub use schedule::run_backup_schedule;
+pub use show::run_backup_show;

@@ -1,190 +1,203 @@
-//! `restore --method operator`.
+//! Restores a backup through mariadb-operator (`restore --method operator`).
 
+use super::cluster::ClusterHandle;
 use super::confirm::ensure_confirmed;
-use super::site::Site;
-use super::storages::Access;
+use super::storages::StorageAccess;
 use crate::api::PodRef;
-use crate::api::writes::{Resource, read};
-use crate::carry_out::backup::job::{JobError, Jobs};
+use crate::api::writes::{ResourceKind, read_object};
+use crate::carry_out::backup::job::{JobClient, JobError};
 use crate::carry_out::backup::operator_restore::OperatorRestore;
 use crate::carry_out::backup::reader::read_dump;
 use crate::carry_out::backup::storage::Storage;
-use crate::cli::Request;
-use crate::cli::backup::Beside;
-use crate::cli::operation::Restore;
+use crate::cli::CommandLine;
+use crate::cli::backup::HelperPodArgs;
+use crate::cli::operation::RestoreArgs;
 use crate::cli::write::DryRun;
-use crate::commands::cluster::changed_target;
+use crate::commands::cluster::select_target_to_change;
 use crate::decide::backup::operator_restore::{
-    DumpedTables, OperatorRestoreError, decompressed_copy, restore_object, superseded_runs,
+    DumpedTables, OperatorRestoreError, build_restore_object, decompressed_copy_path,
+    superseded_runs,
 };
-use crate::decide::restore::scope::Selection;
+use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::schedules::object_reference;
-use crate::decide::sql::{On, SqlEffect, choose};
-use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::place::{OperatorObject, Place};
+use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::operator::BackupKind;
 use crate::observe::restores::list_restores;
 use crate::output::Printer;
 use crate::output::operator_restore::OperatorRestoreReport;
-use crate::output::prompt::Asker;
-use crate::process::{Process, limited, run_async, until_interrupted};
+use crate::output::prompt::Prompter;
+use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
-/// `restore --method operator`.
+/// Runs `restore --method operator`.
 pub fn restore_by_operator(
-    request: &Request,
-    args: &Restore,
+    request: &CommandLine,
+    args: &RestoreArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let mut asker = Asker::new(process);
+    let mut asker = Prompter::new(process);
     let work = Box::pin(run_restore(request, args, process, &mut asker, printer));
     match run_async(false, work) {
-        Ok(report) => printer.show(&report),
-        Err(failure) => printer.fail(&failure),
+        Ok(report) => printer.print_result(&report),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
 async fn run_restore(
-    request: &Request,
-    args: &Restore,
+    request: &CommandLine,
+    args: &RestoreArgs,
     process: &Process,
-    asker: &mut Asker,
+    asker: &mut Prompter,
     printer: &mut Printer,
 ) -> Result<OperatorRestoreReport, Failure> {
-    let source = requested_backup(args)?;
-    let (named, write) = (args.whole.target.as_ref(), args.whole.write);
-    let site = Site::find(request, named, None, process).await?;
-    if write.yes {
-        changed_target(&site.api, named, true, process.terminal).await?;
+    let source = requested_backup_object(args)?;
+    let target_name = args.whole.target.as_ref();
+    let write_args = args.whole.write;
+    let cluster = ClusterHandle::find(request, target_name, None, process).await?;
+    if write_args.yes {
+        select_target_to_change(&cluster.api, target_name, true, process.terminal).await?;
     }
 
-    let (api, target) = (&site.api, &site.target);
-    let snapshot = site.seen(request.pod_timeout).await?;
+    let api = &cluster.api;
+    let target = &cluster.target;
+    let snapshot = cluster.observe(request.pod_timeout).await?;
     let operator = snapshot.objects.manager.operator();
     let group = operator
         .ok_or_else(|| OperatorRestoreError::NoOperator(target.name.clone()))?
         .group;
-    let journal = snapshot.objects.undertaking.known().ok();
-    if let Some(unfinished) = journal.and_then(|journal| journal.unfinished.as_ref()) {
-        let (cluster, goal) = (target.name.clone(), unfinished.goal.clone());
-        return Err(OperatorRestoreError::Unfinished { cluster, goal }.into());
+    let journal = snapshot.objects.journal_summary.known().ok();
+    if let Some(unfinished) = journal.and_then(|journal| journal.unfinished_operation.as_ref()) {
+        let cluster = target.name.clone();
+        let goal = unfinished.goal.clone();
+        return Err(OperatorRestoreError::UnfinishedOperation { cluster, goal }.into());
     }
 
-    let primary = choose(&snapshot, &On::Primary, SqlEffect::Data)?.ordinal;
+    let primary =
+        choose_server(&snapshot, &ServerSelector::Primary, SqlEffect::ChangesData)?.ordinal;
     let runs = list_restores(api, &snapshot)
         .await
         .map_err(JobError::from)?;
     let superseded = superseded_runs(&runs)?;
 
-    let (file, dumped) = Box::pin(verify_newest_dump(&site, &args.from, printer)).await?;
-    let read = async |resource, name: &str| {
-        let object = read(api, resource, &target.namespace, name).await;
+    let (file, dumped_tables) = Box::pin(verify_newest_dump(&cluster, &args.from, printer)).await?;
+    let read_object = async |resource, name: &str| {
+        let object = read_object(api, resource, &target.namespace, name).await;
         object.map_err(JobError::from)
     };
-    let object = restore_object(
-        &read(Resource::MariaDbs(group), &target.name).await?,
-        &read(Resource::Backups(group, source.kind), &source.name).await?,
+    let object = build_restore_object(
+        &read_object(ResourceKind::MariaDbs(group), &target.name).await?,
+        &read_object(ResourceKind::Backups(group, source.kind), &source.name).await?,
         file.path().rsplit('/').next().unwrap_or_default(),
         &process.clock.now().strftime("%Y%m%d%H%M%S").to_string(),
     )?;
+
     let restore = OperatorRestore {
-        jobs: Jobs {
+        jobs: JobClient {
             api,
             namespace: &target.namespace,
             check_interval: process.pace.check,
         },
         group,
-        primary: PodRef::of(&snapshot.objects.stateful_set, primary),
+        primary: PodRef::for_member(&snapshot.objects.stateful_set, primary),
     };
 
     let mut report =
-        OperatorRestoreReport::planned(target, &file, object_reference(&object), &dumped);
-    if write.dry_run != DryRun::Client {
-        restore.check(&object).await?;
+        OperatorRestoreReport::new_plan(target, &file, object_reference(&object), &dumped_tables);
+    if write_args.dry_run != DryRun::Client {
+        restore.validate(&object).await?;
     }
-    if write.dry_run != DryRun::None {
+    if write_args.dry_run != DryRun::None {
         return Ok(report);
     }
 
-    printer.brief(|out| report.show_plan(out));
-    if !write.yes {
+    printer.print_to_stderr(|out| report.render_plan(out));
+    if !write_args.yes {
         let question = "Replace these tables?";
         let answer = async { Ok(asker.confirm_loss(question, &target.name, printer).await) };
         ensure_confirmed(until_interrupted(process.signals, answer).await?)?;
     }
 
     let running = async {
-        let created = restore.run(&object, &superseded, |text| printer.progress(text));
-        Ok(dumped.ensure_loaded(&created.await?)?)
+        let created = restore.run(&object, &superseded, |text| printer.print_progress(text));
+        Ok(dumped_tables.ensure_loaded(&created.await?)?)
     };
-    let running = limited(
-        write.timeout,
+    let running = with_time_limit(
+        write_args.timeout,
         "the restore has not ended",
         Box::pin(running),
     );
     let result = until_interrupted(process.signals, running).await;
     result.map_err(|failure| match failure.kind {
-        Kind::Interrupted | Kind::TimedOut => failure
-            .and(&format!("{} continues", report.object))
+        FailureKind::Interrupted | FailureKind::TimedOut => failure
+            .with_detail(&format!("{} continues", report.object))
             .hint(format!("`backup show {}` shows its end", target.name)),
-        _ => failure.and("the databases may be restored in part"),
+        _ => failure.with_detail("the databases may be restored in part"),
     })?;
-    report.dry_run = false;
+    report.is_dry_run = false;
 
-    if let Err(failure) = Box::pin(delete_decompressed_copy(&site, &file)).await {
-        printer.progress(&format!(
+    if let Err(failure) = Box::pin(delete_decompressed_copy(&cluster, &file)).await {
+        printer.print_progress(&format!(
             "a decompressed copy of {file} may remain beside it: {failure}"
         ));
     }
+
     Ok(report)
 }
 
-fn requested_backup(args: &Restore) -> Result<OperatorObject, OperatorRestoreError> {
+fn requested_backup_object(args: &RestoreArgs) -> Result<OperatorBackupName, OperatorRestoreError> {
     let object = match &args.from {
-        Place::Local(path) => path.to_str().and_then(OperatorObject::parse),
+        BackupLocation::Local(path) => path.to_str().and_then(OperatorBackupName::parse),
         _ => None,
     };
-    let is_whole = args.to_time.is_none()
+    let is_full_restore = args.to_time.is_none()
         && args.save_to.is_none()
         && args.replicas.is_none()
-        && args.selection() == Selection::default();
+        && args.selection() == RestoreSelection::default();
     object
-        .filter(|object| is_whole && object.kind == BackupKind::Logical)
+        .filter(|object| is_full_restore && object.kind == BackupKind::Logical)
         .ok_or(OperatorRestoreError::UnsupportedRequest)
 }
 
 /// Reads the newest complete dump of a `Backup` object to its end.
 async fn verify_newest_dump(
-    site: &Site<'_>,
-    object: &Place,
+    cluster: &ClusterHandle<'_>,
+    object: &BackupLocation,
     printer: &mut Printer,
-) -> Result<(Place, DumpedTables), Failure> {
-    let beside = Beside::default();
-    let storages = site.storages(&beside);
-    let file = storages.resolve(object).await?;
+) -> Result<(BackupLocation, DumpedTables), Failure> {
+    let helper_args = HelperPodArgs::default();
+    let storages = cluster.storage_opener(&helper_args);
+    let file = storages.resolve_backup(object).await?;
 
     let folder = tempfile::tempdir().map_err(|error| {
         Failure::new(
-            Kind::Other,
+            FailureKind::Other,
             format!("no temporary folder can be created: {error}"),
         )
     })?;
-    let copy = storages.local_backup(&file, folder.path(), printer).await?;
-    let dumped = read_dump(&copy.path).and_then(DumpedTables::scan);
-    let dumped = dumped.map_err(|source| OperatorRestoreError::Damaged {
+    let copy = storages
+        .fetch_local_backup(&file, folder.path(), printer)
+        .await?;
+    let dumped_tables = read_dump(&copy.path).and_then(DumpedTables::scan);
+    let dumped_tables = dumped_tables.map_err(|source| OperatorRestoreError::DamagedDump {
         file: file.to_string(),
         source,
     })?;
-    Ok((file, dumped))
+    Ok((file, dumped_tables))
 }
 
-async fn delete_decompressed_copy(site: &Site<'_>, file: &Place) -> Result<(), Failure> {
-    let Some(copy) = decompressed_copy(file) else {
+async fn delete_decompressed_copy(
+    cluster: &ClusterHandle<'_>,
+    file: &BackupLocation,
+) -> Result<(), Failure> {
+    let Some(copy) = decompressed_copy_path(file) else {
         return Ok(());
     };
     let deleting = async |storage: &dyn Storage| Ok(storage.delete_file(&copy).await?);
-    let beside = Beside::default();
-    site.storages(&beside)
-        .open(file, Access::Write, deleting)
+    let helper_args = HelperPodArgs::default();
+    cluster
+        .storage_opener(&helper_args)
+        .with_storage(file, StorageAccess::Write, deleting)
         .await
 }

@@ -1,32 +1,33 @@
-//! `restore --from backup/NAME` and `physicalbackup/NAME`.
+//! Resolves `restore --from backup/NAME` and `physicalbackup/NAME` to a file.
 
-use crate::cli::Request;
-use crate::cli::backup::Beside;
-use crate::cli::operation::{Restore, RestoreMethod};
+use crate::cli::CommandLine;
+use crate::cli::backup::HelperPodArgs;
+use crate::cli::operation::{RestoreArgs, RestoreMethod};
 use crate::failure::Failure;
 use crate::process::{Process, run_async};
 
-use super::storages::Storages;
+use super::storages::StorageOpener;
 
-/// The same arguments, with the newest complete file in place of an object of mariadb-operator. It
+/// Returns `args` with the newest complete file in place of an object of mariadb-operator. The file
 /// is chosen once, so that a Job that ends meanwhile does not change what is restored.
 ///
 /// # Errors
-/// The object cannot be read, or has no complete backup.
+/// If the object cannot be read, or has no complete backup.
 pub fn resolve_restore_source(
-    request: &Request,
-    args: &Restore,
+    request: &CommandLine,
+    args: &RestoreArgs,
     process: &Process,
-) -> Result<Restore, Failure> {
+) -> Result<RestoreArgs, Failure> {
     let mut args = args.clone();
     if [RestoreMethod::Logical, RestoreMethod::Physical].contains(&args.method) {
-        let beside = Beside {
+        let helper_args = HelperPodArgs {
             like: args.whole.target.clone(),
             timeout: args.whole.write.timeout,
-            ..Beside::default()
+            ..HelperPodArgs::default()
         };
-        let storages = Storages::new(request, &beside, process);
-        args.from = run_async(false, storages.resolve(&args.from))?;
+        let storages = StorageOpener::new(request, &helper_args, process);
+        args.from = run_async(false, storages.resolve_backup(&args.from))?;
     }
+
     Ok(args)
 }

@@ -1,55 +1,55 @@
-//! `backup schedule`.
+//! The `backup schedule` command.
 
 use serde_json::Value;
 
 use super::confirm::ensure_confirmed;
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::secret::with_password;
-use crate::api::writes::{Resource, read};
-use crate::carry_out::backup::job::{JobError, Jobs};
+use crate::api::secret::with_password_from_secret;
+use crate::api::writes::{ResourceKind, read_object};
+use crate::carry_out::backup::job::{JobClient, JobError};
 use crate::carry_out::backup::schedule::ScheduleObjects;
-use crate::carry_out::prepare::whole_set;
-use crate::cli::Request;
+use crate::carry_out::prepare::read_stateful_set_json;
+use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 use crate::cli::write::DryRun;
-use crate::commands::cluster::changed_target;
-use crate::decide::helper::Template;
+use crate::commands::cluster::select_target_to_change;
+use crate::decide::helper::HelperBuilder;
 use crate::decide::schedules::object_reference;
 use crate::decide::schedules::{
-    BucketAccess, NewClaim, ObjectChange, ScheduleError, ScheduleManifests, ScheduleName,
-    SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests, operator_manifests,
-    plan_changes, plan_claim,
+    NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
+    ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
+    operator_manifests, plan_changes, plan_pvc,
 };
 use crate::failure::{Exit, Failure};
 use crate::model::operator::BackupKind;
 use crate::model::snapshot::Snapshot;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::backup_schedule::{ScheduleChange, manifests_text};
-use crate::output::prompt::Asker;
-use crate::process::{Process, limited, run_async, until_interrupted};
+use crate::output::backup_schedule::{ScheduleChange, format_manifests};
+use crate::output::prompt::Prompter;
+use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
-/// `backup schedule`.
-pub fn schedule(
-    request: &Request,
+/// Runs `backup schedule`.
+pub fn run_backup_schedule(
+    request: &CommandLine,
     args: &ScheduleArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let mut asker = Asker::new(process);
+    let mut asker = Prompter::new(process);
     let work = Box::pin(change_schedule(request, args, process, &mut asker, printer));
     match run_async(false, work) {
         Ok(exit) => exit,
-        Err(failure) => printer.fail(&failure),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
 async fn change_schedule(
-    request: &Request,
+    request: &CommandLine,
     args: &ScheduleArgs,
     process: &Process,
-    asker: &mut Asker,
+    asker: &mut Prompter,
     printer: &mut Printer,
 ) -> Result<Exit, Failure> {
     let storage = requested_storage(&args.settings)?;
@@ -60,14 +60,14 @@ async fn change_schedule(
     let default_name = || ScheduleName::default_for(&target.name);
     let name = args.name.clone().unwrap_or_else(default_name);
     let objects = ScheduleObjects {
-        jobs: Jobs {
+        jobs: JobClient {
             api: &api,
             namespace: &target.namespace,
             check_interval: process.pace.check,
         },
         target,
         name: &name,
-        group: snapshot.objects.manager.operator().map(|it| it.group),
+        operator_group: snapshot.objects.manager.operator().map(|it| it.group),
     };
     let wanted = storage.and_then(|storage| schedule_request(request, args, &name, storage));
     let plan = plan_schedule(&objects, &snapshot, wanted, args.settings.by).await?;
@@ -75,64 +75,68 @@ async fn change_schedule(
     if args.write.dry_run == DryRun::Server {
         objects.apply(&plan.changes, true).await?;
     }
-    let mut report = ScheduleChange::planned(target, &name, &plan);
+    let mut report = ScheduleChange::from_plan(target, &name, &plan);
     if args.write.dry_run != DryRun::None {
-        return Ok(match manifests_text(printer.format(), &plan.manifests()) {
-            Some(text) => printer.text(&text),
-            None => printer.show(&report),
-        });
+        return Ok(
+            match format_manifests(printer.format(), &plan.manifests()) {
+                Some(text) => printer.print_raw(&text),
+                None => printer.print_result(&report),
+            },
+        );
     }
 
-    printer.brief(|out| report.show_plan(out));
+    printer.print_to_stderr(|out| report.render_plan(out));
     if !args.write.yes {
         let answer = async { Ok(asker.confirm("Make these changes?", printer).await) };
         ensure_confirmed(until_interrupted(process.signals, answer).await?)?;
     }
-    // A change that the API server rejects must not leave half of a schedule.
+
+    // Do a dry run first, so that a rejected change does not leave half of a schedule.
     objects.apply(&plan.changes, true).await?;
     objects.apply(&plan.changes, false).await?;
-    report.dry_run = false;
+    report.is_dry_run = false;
 
     if let Some(object) = plan.object_to_run(args.settings.run_now) {
-        report.job = run_now(&objects, object, args, process, printer).await?;
+        report.job = run_backup_now(&objects, object, args, process, printer).await?;
     }
-    Ok(printer.show(&report))
+    Ok(printer.print_result(&report))
 }
 
 async fn observe_cluster(
-    request: &Request,
+    request: &CommandLine,
     args: &ScheduleArgs,
     process: &Process,
 ) -> Result<(Api, Snapshot), Failure> {
     let flags = (&request.connection).into();
     let api = connect(&flags, &process.env, process.home.as_deref()).await?;
-    let api = with_password(api, request.password_from.as_ref(), false).await?;
-    let api = api.showing_changes(args.write.show_requests);
-    let target = changed_target(&api, args.target.as_ref(), args.write.yes, process.terminal);
+    let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+    let api = api.with_change_logging(args.write.show_requests);
+    let target =
+        select_target_to_change(&api, args.target.as_ref(), args.write.yes, process.terminal);
     let target = target.await?;
 
-    let depth = Depth {
-        exec: !args.remove,
+    let depth = ObserveOptions {
+        should_exec: !args.remove,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
-    let snapshot = observe::cluster(&api, &target, depth).await?;
+    let snapshot = observe::observe_cluster(&api, &target, depth).await?;
     Ok((api, snapshot))
 }
 
-/// `None`: the schedule is removed.
+/// Returns the storage that the user asked for, or `None` if the schedule is to be removed.
 fn requested_storage(
     settings: &ScheduleSettings,
 ) -> Result<Option<ScheduleStorage>, ScheduleError> {
-    let new_claim = settings.size.clone().map(|size| NewClaim {
+    let new_claim = settings.size.clone().map(|size| NewPvcSpec {
         size,
         storage_class: settings.storage_class.clone(),
     });
-    let access = BucketAccess {
+    let access = S3BucketAccess {
         endpoint: settings.s3_endpoint.clone(),
         region: settings.s3_region.clone(),
-        secret: settings.s3_secret.clone(),
-        authority: settings.s3_ca_from.clone(),
+        credentials_secret: settings.s3_secret.clone(),
+        ca_secret: settings.s3_ca_from.clone(),
     };
     let address = settings.to.clone();
     address
@@ -141,7 +145,7 @@ fn requested_storage(
 }
 
 fn schedule_request(
-    request: &Request,
+    request: &CommandLine,
     args: &ScheduleArgs,
     name: &ScheduleName,
     storage: ScheduleStorage,
@@ -157,9 +161,9 @@ fn schedule_request(
             Some(ScheduledMethod::Physical) => BackupKind::Physical,
             Some(ScheduledMethod::Logical) | None => BackupKind::Logical,
         },
-        logs: settings.logs_cron,
-        user: settings.sql_user,
-        password: settings
+        log_schedule: settings.logs_cron,
+        sql_user: settings.sql_user,
+        password_secret: settings
             .sql_password_from
             .or_else(|| request.password_from.clone()),
     })
@@ -171,7 +175,8 @@ async fn plan_schedule(
     request: Option<ScheduleRequest>,
     scheduler: Option<Scheduler>,
 ) -> Result<SchedulePlan, Failure> {
-    let (name, target) = (objects.name, objects.target);
+    let name = objects.name;
+    let target = objects.target;
     let existing = objects.read_existing().await?;
     let Some(request) = request else {
         return Ok(SchedulePlan {
@@ -188,18 +193,19 @@ async fn plan_schedule(
         wanted.notes.push(note);
     }
 
-    let mut claim = None;
-    if let ScheduleStorage::Claim { name, .. } = &request.storage {
-        let found = objects.jobs.find(Resource::Claims, name).await;
+    let mut pvc_manifest = None;
+    if let ScheduleStorage::Pvc { name, .. } = &request.storage {
+        let found = objects.jobs.find_object(ResourceKind::Claims, name).await;
         let exists = found.map_err(JobError::from)?.is_some();
-        claim = plan_claim(&request.storage, &snapshot.objects.stateful_set, exists)?;
-        if let Some(claim) = claim.clone().filter(|_| !exists) {
-            changes.insert(0, ObjectChange::Create(claim));
+        pvc_manifest = plan_pvc(&request.storage, &snapshot.objects.stateful_set, exists)?;
+        if let Some(claim) = pvc_manifest.clone().filter(|_| !exists) {
+            changes.insert(0, ScheduleObjectChange::Create(claim));
         }
     }
+
     Ok(SchedulePlan {
         wanted: Some((request, wanted)),
-        claim,
+        pvc_manifest,
         changes,
     })
 }
@@ -210,15 +216,16 @@ async fn wanted_manifests(
     request: &ScheduleRequest,
     scheduler: Option<Scheduler>,
 ) -> Result<ScheduleManifests, Failure> {
-    let (api, target) = (objects.jobs.api, objects.target);
-    match (scheduler, objects.group) {
+    let api = objects.jobs.api;
+    let target = objects.target;
+    match (scheduler, objects.operator_group) {
         (Some(Scheduler::Operator), None) => {
             Err(ScheduleError::NoOperator(target.name.clone()).into())
         }
         (Some(Scheduler::Operator) | None, Some(group)) => {
-            let mariadb = read(
+            let mariadb = read_object(
                 api,
-                Resource::MariaDbs(group),
+                ResourceKind::MariaDbs(group),
                 &target.namespace,
                 &target.name,
             );
@@ -226,36 +233,36 @@ async fn wanted_manifests(
             Ok(operator_manifests(request, target, &mariadb)?)
         }
         (Some(Scheduler::Cronjob), _) | (None, None) => {
-            let set = whole_set(api, target).await?;
-            let template = Template {
+            let stateful_set_json = read_stateful_set_json(api, target).await?;
+            let template = HelperBuilder {
                 set: &snapshot.objects.stateful_set,
-                template: &set["spec"]["template"],
+                pod_template: &stateful_set_json["spec"]["template"],
             };
             Ok(cron_job_manifests(request, snapshot, template)?)
         }
     }
 }
 
-async fn run_now(
+async fn run_backup_now(
     objects: &ScheduleObjects<'_>,
     object: &Value,
     args: &ScheduleArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Result<Option<String>, Failure> {
-    let stamp = process.clock.now().strftime("%Y%m%d%H%M%S").to_string();
+    let timestamp = process.clock.now().strftime("%Y%m%d%H%M%S").to_string();
     let running = async {
-        let job = objects.run_now(object, &stamp, |text| printer.progress(text));
+        let job = objects.run_now(object, &timestamp, |text| printer.print_progress(text));
         job.await.map_err(|error| {
             Failure::from(error).hint("correct the cause, then repeat this command with --run-now")
         })
     };
 
-    let running = limited(
+    let running = with_time_limit(
         args.write.timeout,
         "the backup continues",
         Box::pin(running),
     );
     let result = until_interrupted(process.signals, running).await;
-    result.map_err(|failure| failure.and("the schedule is in place"))
+    result.map_err(|failure| failure.with_detail("the schedule is in place"))
 }

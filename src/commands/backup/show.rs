@@ -1,36 +1,42 @@
-//! `backup show`.
+//! The `backup show` command.
 
-use crate::carry_out::backup::logs::LogCollection;
-use crate::cli::Request;
-use crate::cli::backup::{Beside, ShowArgs};
-use crate::failure::{Exit, Failure, Kind};
+use crate::carry_out::backup::logs::BinlogCollection;
+use crate::cli::CommandLine;
+use crate::cli::backup::{BackupShowArgs, HelperPodArgs};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::snapshot::Snapshot;
-use crate::observe::cron_jobs::backup_cron_jobs;
+use crate::observe::cron_jobs::list_backup_cron_jobs;
 use crate::observe::restores::list_restores;
 use crate::output::Printer;
 use crate::output::backup_status::{BackupSummary, RestoreWindow};
 use crate::process::{Process, run_async, until_interrupted};
 
-use super::logs::read_stored;
-use super::site::Site;
-use super::storages::Storages;
+use super::cluster::ClusterHandle;
+use super::logs::read_backup_and_stored_logs;
+use super::storages::StorageOpener;
 
-/// `backup show`.
-pub fn show(request: &Request, args: &ShowArgs, process: &Process, printer: &mut Printer) -> Exit {
-    let beside = Beside {
+/// Runs `backup show`.
+pub fn run_backup_show(
+    request: &CommandLine,
+    args: &BackupShowArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let helper_args = HelperPodArgs {
         image: args.image.clone(),
-        ..Beside::default()
+        ..HelperPodArgs::default()
     };
     let work = async {
-        let site = match (
-            Site::find(request, args.target.as_ref(), None, process).await,
+        let cluster = match (
+            ClusterHandle::find(request, args.target.as_ref(), None, process).await,
             &args.from,
         ) {
-            (Err(failure), Some(place)) if failure.kind == Kind::NotFound => {
-                let storages = Storages::new(request, &beside, process);
-                let (backup, logs) = read_stored(&storages, place, |_| Ok(()), printer).await?;
+            (Err(failure), Some(place)) if failure.kind == FailureKind::NotFound => {
+                let storages = StorageOpener::new(request, &helper_args, process);
+                let (backup, logs) =
+                    read_backup_and_stored_logs(&storages, place, |_| Ok(()), printer).await?;
                 let window = until_interrupted(process.signals, async {
-                    Ok(logs.window(&backup, None).await?)
+                    Ok(logs.restore_window(&backup, None).await?)
                 });
                 let window = RestoreWindow::new(place.to_string(), window.await?);
                 return Ok(BackupSummary::without_cluster(
@@ -39,45 +45,62 @@ pub fn show(request: &Request, args: &ShowArgs, process: &Process, printer: &mut
                     process.clock.now(),
                 ));
             }
-            (site, _) => site?,
+            (cluster, _) => cluster?,
         };
 
-        let seen = site.with_logs(request.pod_timeout).await?;
-        let cron_jobs = backup_cron_jobs(&site.api, &seen).await;
-        let window = find_window(&site, &seen, args, &beside, printer).await?;
-        let restores = list_restores(&site.api, &seen).await.map_err(Into::into);
-        Ok(BackupSummary::new(&seen, &cron_jobs, window).with_restores(restores))
+        let snapshot = cluster
+            .observe_with_binary_logs(request.pod_timeout)
+            .await?;
+        let cron_jobs = list_backup_cron_jobs(&cluster.api, &snapshot).await;
+        let window = find_restore_window(&cluster, &snapshot, args, &helper_args, printer).await?;
+        let restores = list_restores(&cluster.api, &snapshot)
+            .await
+            .map_err(Into::into);
+        Ok(BackupSummary::new(&snapshot, &cron_jobs, window).with_restores(restores))
     };
+
     match run_async(false, work) {
-        Ok(summary) => printer.show(&summary),
-        Err(failure) => printer.fail(&failure),
+        Ok(summary) => printer.print_result(&summary),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// Of the backup of `--from`, or else of the last recorded one, whose storage is not read.
-async fn find_window(
-    site: &Site<'_>,
-    seen: &Snapshot,
-    args: &ShowArgs,
-    beside: &Beside,
+/// Finds the restore window of the backup in `--from`, or else of the last recorded backup, whose
+/// storage is not read.
+async fn find_restore_window(
+    cluster: &ClusterHandle<'_>,
+    snapshot: &Snapshot,
+    args: &BackupShowArgs,
+    helper_args: &HelperPodArgs,
     printer: &mut Printer,
 ) -> Result<Option<RestoreWindow>, Failure> {
-    let journal = seen.objects.undertaking.known().ok();
-    let recorded = journal.and_then(|journal| journal.backup.clone());
+    let journal = snapshot.objects.journal_summary.known().ok();
+    let recorded = journal.and_then(|journal| journal.last_backup.clone());
+
     let (place, (backup, logs)) = match (
         &args.from,
-        recorded.and_then(|last| Some((last.place, last.description?))),
+        recorded.and_then(|last| Some((last.location, last.description?))),
     ) {
         (Some(place), _) => (
             place.to_string(),
-            read_stored(&site.storages(beside), place, |_| Ok(()), printer).await?,
+            read_backup_and_stored_logs(
+                &cluster.storage_opener(helper_args),
+                place,
+                |_| Ok(()),
+                printer,
+            )
+            .await?,
         ),
-        (None, Some((place, backup))) => (place, (*backup, LogCollection::empty()?)),
+        (None, Some((place, backup))) => (place, (*backup, BinlogCollection::empty()?)),
         (None, None) => return Ok(None),
     };
 
-    let finding = async { Ok(logs.window(&backup, Some((&site.api, seen))).await?) };
-    let window = until_interrupted(site.process.signals, finding).await?;
+    let computing = async {
+        Ok(logs
+            .restore_window(&backup, Some((&cluster.api, snapshot)))
+            .await?)
+    };
+    let window = until_interrupted(cluster.process.signals, computing).await?;
     let window = RestoreWindow::new(place, window);
     Ok(Some(RestoreWindow {
         includes_stored_logs: args.from.is_some(),

@@ -5,61 +5,62 @@ use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
 
 use crate::api::Api;
-use crate::api::objects::{Scope, list_stateful_sets};
+use crate::api::objects::{NamespaceScope, list_stateful_sets};
 use crate::carry_out::backup::foreign::is_backup_folder;
-use crate::carry_out::backup::storage::claim::Store;
 use crate::carry_out::backup::storage::local::{self, LocalStorage};
-use crate::carry_out::backup::storage::object::{BucketStorage, Environment};
-use crate::carry_out::backup::storage::operator::OperatorStorage;
+use crate::carry_out::backup::storage::object::{BucketStorage, ObjectStoreEnvironment};
+use crate::carry_out::backup::storage::operator::OperatorBackupStorage;
+use crate::carry_out::backup::storage::pvc::PvcStorage;
 use crate::carry_out::backup::storage::snapshot::SnapshotStorage;
 use crate::carry_out::backup::storage::{Storage, StorageError};
-use crate::cli::Request;
-use crate::cli::backup::Beside;
-use crate::commands::cluster::changed_target;
-use crate::decide::helper::{Helper, standalone_stores};
-use crate::failure::{Failure, Kind};
-use crate::model::backup::Backup;
-use crate::model::backup::place::{OperatorObject, Place};
+use crate::cli::CommandLine;
+use crate::cli::backup::HelperPodArgs;
+use crate::commands::cluster::select_target_to_change;
+use crate::decide::helper::{Helper, standalone_storage_helpers};
+use crate::failure::{Failure, FailureKind};
+use crate::model::backup::BackupDescription;
+use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
-use crate::process::{Process, limited, until_interrupted};
+use crate::process::{Process, until_interrupted, with_time_limit};
 
-use super::create::free;
-use super::helper_pod::{helper_mark, with_helper_pod};
-use super::site::{Site, connect_to, failed};
+use super::cluster::{ClusterHandle, connect_to_api, failure_from_why};
+use super::create::ensure_can_create_file;
+use super::helper_pod::{helper_name_suffix, with_helper_pod};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands) enum Access {
+pub(in crate::commands) enum StorageAccess {
     Read,
     Write,
 }
 
-/// Gives a command the storage of any place. It handles Ctrl-C and `--timeout` itself, so that it
-/// can clean up: use it in `run_async(false, …)`.
-pub(in crate::commands) struct Storages<'a> {
+/// Opens the storage of any place for a command. It handles Ctrl-C and `--timeout` itself, so that
+/// it can clean up; use it inside `run_async(false, …)`.
+pub(in crate::commands) struct StorageOpener<'a> {
     cluster: ClusterAccess<'a>,
     process: &'a Process,
-    beside: &'a Beside,
+    helper_args: &'a HelperPodArgs,
 }
 
 enum ClusterAccess<'a> {
-    Known(&'a Site<'a>),
-    /// Local files and buckets require no Kubernetes.
-    OnDemand(&'a Request, Box<OnceCell<Api>>),
+    Known(&'a ClusterHandle<'a>),
+    /// Connects to Kubernetes on first use, because local files and buckets do not require it.
+    OnDemand(&'a CommandLine, Box<OnceCell<Api>>),
 }
 
-/// A backup in a local file. A copy is deleted with this value, unless it is kept.
+/// A backup in a local file. If it is a temporary copy, it is deleted when this is dropped.
 pub(in crate::commands) struct LocalBackup {
     pub path: PathBuf,
-    /// If there is one, the checksum of the file was compared with it.
-    pub description: Option<Backup>,
+    /// The description of the backup, if it has one. The file's checksum was then verified against
+    /// it.
+    pub description: Option<BackupDescription>,
     is_temporary: bool,
 }
 
 impl LocalBackup {
-    /// Leaves a copy on the disk.
-    pub(in crate::commands) const fn keep(&mut self) {
+    /// Keeps a temporary copy on the disk.
+    pub(in crate::commands) const fn keep_on_disk(&mut self) {
         self.is_temporary = false;
     }
 }
@@ -67,208 +68,267 @@ impl LocalBackup {
 impl Drop for LocalBackup {
     fn drop(&mut self) {
         if self.is_temporary {
-            local::remove(&self.path);
+            local::remove_local_backup(&self.path);
         }
     }
 }
 
-impl Site<'_> {
-    /// Storages whose helper pods are made like the pods of this cluster.
-    pub(in crate::commands) fn storages<'a>(&'a self, beside: &'a Beside) -> Storages<'a> {
-        Storages {
+impl ClusterHandle<'_> {
+    /// Returns an opener whose helper pods use the pod template of this cluster.
+    pub(in crate::commands) fn storage_opener<'a>(
+        &'a self,
+        helper_args: &'a HelperPodArgs,
+    ) -> StorageOpener<'a> {
+        StorageOpener {
             cluster: ClusterAccess::Known(self),
             process: self.process,
-            beside,
+            helper_args,
         }
     }
 }
 
-impl<'a> Storages<'a> {
-    /// For a command that may run without a cluster.
+impl<'a> StorageOpener<'a> {
+    /// Creates an opener for a command that may run without a cluster.
     pub(in crate::commands) fn new(
-        request: &'a Request,
-        beside: &'a Beside,
+        request: &'a CommandLine,
+        helper_args: &'a HelperPodArgs,
         process: &'a Process,
     ) -> Self {
         Self {
             cluster: ClusterAccess::OnDemand(request, Box::default()),
             process,
-            beside,
+            helper_args,
         }
     }
 
-    /// Does `work` with the storage of `place`, in which it has the path `place.path()`. A PVC is
-    /// mounted by one helper pod for all of the work.
-    pub(in crate::commands) async fn open<T>(
+    /// Runs `work` with the storage of `place`, where the backup has the path `place.path()`. A PVC
+    /// is mounted by one helper pod for all of the work.
+    pub(in crate::commands) async fn with_storage<T>(
         &self,
-        place: &Place,
-        access: Access,
+        place: &BackupLocation,
+        access: StorageAccess,
         work: impl AsyncFnOnce(&dyn Storage) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         match place {
-            Place::Local(_) => self.until_ended(work(&LocalStorage)).await,
-            Place::Claim(on) => Box::pin(self.open_claim(&on.claim, access, work)).await,
-            Place::Bucket { bucket, .. } => {
-                let mut environment = Environment {
+            BackupLocation::Local(_) => self.await_or_cancel(work(&LocalStorage)).await,
+            BackupLocation::Pvc(on_pvc) => {
+                Box::pin(self.with_pvc_storage(&on_pvc.claim, access, work)).await
+            }
+            BackupLocation::Bucket { bucket, .. } => {
+                let mut environment = ObjectStoreEnvironment {
                     variables: self.process.env.clone(),
                     home: self.process.home.clone(),
                     ca_bundle: None,
                 };
                 let opening = async {
                     if let Some(object) = &bucket.configured_by {
-                        let operator = OperatorStorage::read(self.api().await?, object).await?;
-                        environment = operator.environment(environment).await?;
+                        let operator =
+                            OperatorBackupStorage::read(self.api().await?, object).await?;
+                        environment = operator.bucket_environment(environment).await?;
                     }
                     Ok(BucketStorage::open(bucket, &environment).await?)
                 };
-                let storage = self.until_ended(opening).await?;
-                let result = self.until_ended(work(&storage)).await;
+                let storage = self.await_or_cancel(opening).await?;
+                let result = self.await_or_cancel(work(&storage)).await;
                 storage.discard_unfinished().await;
                 result
             }
-            Place::Snapshot(_) => {
+            BackupLocation::Snapshot(_) => {
                 let api = self.api().await?;
-                self.until_ended(work(&SnapshotStorage::new(api))).await
+                self.await_or_cancel(work(&SnapshotStorage::new(api))).await
             }
         }
     }
 
-    /// The folder of `backup/NAME` or `physicalbackup/NAME`. Any other place is returned as it is.
+    /// Resolves `backup/NAME` or `physicalbackup/NAME` to the object's folder. Any other place is
+    /// returned unchanged.
     pub(in crate::commands) async fn resolve_folder(
         &self,
-        place: &Place,
-    ) -> Result<Place, Failure> {
-        match operator_object(place) {
-            Some(object) => OperatorStorage::read(self.api().await?, &object)
+        place: &BackupLocation,
+    ) -> Result<BackupLocation, Failure> {
+        match parse_operator_object(place) {
+            Some(object) => OperatorBackupStorage::read(self.api().await?, &object)
                 .await?
-                .folder(),
+                .backup_folder(),
             None => Ok(place.clone()),
         }
     }
 
-    /// The newest complete backup of `backup/NAME` or `physicalbackup/NAME`. Any other place is
-    /// returned as it is.
-    pub(in crate::commands) async fn resolve(&self, place: &Place) -> Result<Place, Failure> {
-        let Some(object) = operator_object(place) else {
+    /// Resolves `backup/NAME` or `physicalbackup/NAME` to the object's newest complete backup. Any
+    /// other place is returned unchanged.
+    pub(in crate::commands) async fn resolve_backup(
+        &self,
+        place: &BackupLocation,
+    ) -> Result<BackupLocation, Failure> {
+        let Some(object) = parse_operator_object(place) else {
             return Ok(place.clone());
         };
-        let api = self.api().await?;
-        let operator = OperatorStorage::read(api, &object).await?;
-        let folder = operator.folder()?;
 
-        let listing = async |storage: &dyn Storage| Ok(storage.list(&folder.path()).await?);
-        let files = Box::pin(self.open(&folder, Access::Read, listing)).await?;
-        let newest = operator.newest_complete(&folder, &files).await?;
+        let api = self.api().await?;
+        let operator = OperatorBackupStorage::read(api, &object).await?;
+        let folder = operator.backup_folder()?;
+
+        let listing = async |storage: &dyn Storage| Ok(storage.list_files(&folder.path()).await?);
+        let files = Box::pin(self.with_storage(&folder, StorageAccess::Read, listing)).await?;
+        let newest = operator.newest_complete_backup(&folder, &files).await?;
         api.notify(&format!(
             "the newest complete backup of {object} is {newest}"
         ));
         Ok(newest)
     }
 
-    /// The description of a backup, without reading the backup itself.
-    pub(in crate::commands) async fn describe(&self, place: &Place) -> Result<Backup, Failure> {
-        let place = &self.resolve(place).await?;
-        let path = file_path(place)?;
-        let describing = async |storage: &dyn Storage| Ok(storage.describe(&path).await?);
-        self.open(place, Access::Read, describing).await
+    /// Reads the description of a backup, without reading the backup itself.
+    pub(in crate::commands) async fn describe_backup(
+        &self,
+        place: &BackupLocation,
+    ) -> Result<BackupDescription, Failure> {
+        let place = &self.resolve_backup(place).await?;
+        let path = single_backup_path(place)?;
+        let describing = async |storage: &dyn Storage| Ok(storage.describe_backup(&path).await?);
+        self.with_storage(place, StorageAccess::Read, describing)
+            .await
     }
 
-    /// The backup as a local file, with its checksum compared if it has a description. A backup
-    /// that is stored elsewhere is copied into `folder` first.
-    pub(in crate::commands) async fn local_backup(
+    /// Returns the backup as a local file, and verifies its checksum if it has a description. A
+    /// backup that is stored elsewhere is copied into `folder` first.
+    pub(in crate::commands) async fn fetch_local_backup(
         &self,
-        place: &Place,
+        place: &BackupLocation,
         folder: &Path,
         printer: &mut Printer,
     ) -> Result<LocalBackup, Failure> {
-        let place = &self.resolve(place).await?;
-        let path = file_path(place)?;
+        let place = &self.resolve_backup(place).await?;
+        let path = single_backup_path(place)?;
         let copy = match place {
-            Place::Local(_) => None,
-            Place::Snapshot(_) => return Err(StorageError::NotAFile(place.to_string()).into()),
+            BackupLocation::Local(_) => None,
+            BackupLocation::Snapshot(_) => {
+                return Err(StorageError::NotAFile(place.to_string()).into());
+            }
             _ => {
                 let time = self.process.clock.now().strftime("%Y%m%dT%H%M%SZ");
-                Some(folder.join(format!("{}.copy-{time}", place.local_name())))
+                Some(folder.join(format!("{}.copy-{time}", place.local_file_name())))
             }
         };
-        copy.as_deref().map_or(Ok(()), free)?;
+        if let Some(copy_path) = &copy {
+            ensure_can_create_file(copy_path)?;
+        }
 
         let reading = async |storage: &dyn Storage| {
-            let stored = storage.get(&path).await?;
-            let expected = ExpectedSize::About(stored.size_bytes);
+            let stored = storage.require_file(&path).await?;
+            let expected_size = ExpectedSize::About(stored.size_bytes);
             match &copy {
                 Some(copy) => {
-                    printer.progress(&format!("copying {place} to {}", copy.display()));
-                    local::download(storage, &stored, copy, printer.transfer(expected)).await?;
+                    printer.print_progress(&format!("copying {place} to {}", copy.display()));
+                    local::download_backup(
+                        storage,
+                        &stored,
+                        copy,
+                        printer.transfer_progress_reporter(expected_size),
+                    )
+                    .await?;
                 }
-                None if stored.backup.is_some() => {
+                None if stored.description.is_some() => {
                     storage
-                        .verify(&path, &mut printer.transfer(expected))
+                        .verify_backup(
+                            &path,
+                            &mut printer.transfer_progress_reporter(expected_size),
+                        )
                         .await?;
                 }
                 None => {}
             }
             Ok(LocalBackup {
                 path: copy.clone().unwrap_or_else(|| PathBuf::from(&path)),
-                description: stored.backup,
+                description: stored.description,
                 is_temporary: copy.is_some(),
             })
         };
-        self.open(place, Access::Read, reading).await
+        self.with_storage(place, StorageAccess::Read, reading).await
     }
 
-    async fn open_claim<T>(
+    async fn with_pvc_storage<T>(
         &self,
         claim: &str,
-        access: Access,
+        access: StorageAccess,
         work: impl AsyncFnOnce(&dyn Storage) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let api = self.api().await?;
-        let helpers = self.claim_helpers(claim, access == Access::Write).await?;
+        let helpers = self
+            .pvc_helper_candidates(claim, access == StorageAccess::Write)
+            .await?;
         let working = |pod| async {
-            let store = Store::new(api, pod).map_err(|why| failed(&why))?;
-            work(&store.of_claim(claim)).await
+            let store = PvcStorage::new(api, pod).map_err(|why| failure_from_why(&why))?;
+            work(&store.with_pvc_name(claim)).await
         };
-        with_helper_pod(api, self.process, &helpers, self.beside.timeout, working).await
+        with_helper_pod(
+            api,
+            self.process,
+            &helpers,
+            self.helper_args.timeout,
+            working,
+        )
+        .await
     }
 
-    /// Helpers that can mount a PVC, the best first.
-    async fn claim_helpers(&self, claim: &str, writes: bool) -> Result<Vec<Helper>, Failure> {
+    /// Returns the helpers that can mount a PVC, the best first.
+    async fn pvc_helper_candidates(
+        &self,
+        claim: &str,
+        is_writable: bool,
+    ) -> Result<Vec<Helper>, Failure> {
         let api = self.api().await?;
         let helper = match &self.cluster {
-            ClusterAccess::Known(site) => site.store(claim, writes),
-            ClusterAccess::OnDemand(..) => match (self.any_cluster().await?, &self.beside.image) {
-                (Some(target), _) => {
-                    let site = Site::of(api.clone(), target, self.process).await?;
-                    site.store(claim, writes)
+            ClusterAccess::Known(handle) => handle.pvc_helper(claim, is_writable),
+            ClusterAccess::OnDemand(..) => {
+                match (self.find_any_cluster().await?, &self.helper_args.image) {
+                    (Some(target), _) => {
+                        let handle = ClusterHandle::new(api.clone(), target, self.process).await?;
+                        handle.pvc_helper(claim, is_writable)
+                    }
+                    (None, Some(image)) => {
+                        let name_suffix = helper_name_suffix(self.process);
+                        return Ok(standalone_storage_helpers(
+                            &name_suffix,
+                            image,
+                            claim,
+                            is_writable,
+                        )
+                        .into());
+                    }
+                    (None, None) => {
+                        let namespace = api.namespace();
+                        let message = format!(
+                            "namespace {namespace} has no cluster whose image a helper pod could use"
+                        );
+                        return Err(Failure::new(FailureKind::NotFound, message)
+                            .hint("add --image mariadb:lts, or another image with a shell"));
+                    }
                 }
-                (None, Some(image)) => {
-                    let mark = helper_mark(self.process);
-                    return Ok(standalone_stores(&mark, image, claim, writes).into());
-                }
-                (None, None) => {
-                    let namespace = api.namespace();
-                    let message = format!(
-                        "namespace {namespace} has no cluster whose image a helper pod could use"
-                    );
-                    return Err(Failure::new(Kind::NotFound, message)
-                        .hint("add --image mariadb:lts, or another image with a shell"));
-                }
-            },
+            }
         };
-        let unmade = |why| Failure::new(Kind::Other, format!("no helper pod can be made: {why}"));
-        Ok(vec![helper.map_err(unmade)?])
+
+        let helper_error = |why| {
+            Failure::new(
+                FailureKind::Other,
+                format!("no helper pod can be made: {why}"),
+            )
+        };
+        Ok(vec![helper.map_err(helper_error)?])
     }
 
-    /// Any cluster will do for a helper that only handles files.
-    async fn any_cluster(&self) -> Result<Option<Target>, Failure> {
-        let (api, like) = (self.api().await?, self.beside.like.as_ref());
-        if like.is_some() {
-            return changed_target(api, like, false, self.process.terminal)
+    /// Returns the cluster that the user named, or else the first in the namespace. Any cluster
+    /// will do for a helper that only handles files.
+    async fn find_any_cluster(&self) -> Result<Option<Target>, Failure> {
+        let api = self.api().await?;
+        let requested_name = self.helper_args.like.as_ref();
+        if requested_name.is_some() {
+            return select_target_to_change(api, requested_name, false, self.process.terminal)
                 .await
                 .map(Some);
         }
-        let sets = list_stateful_sets(api, Scope::Namespace(api.namespace()), None).await?;
+
+        let sets =
+            list_stateful_sets(api, NamespaceScope::Namespace(api.namespace()), None).await?;
         Ok(sets.into_iter().next().map(|set| Target {
             namespace: set.namespace,
             name: set.name,
@@ -277,39 +337,40 @@ impl<'a> Storages<'a> {
 
     async fn api(&self) -> Result<&Api, Failure> {
         match &self.cluster {
-            ClusterAccess::Known(site) => Ok(&site.api),
+            ClusterAccess::Known(handle) => Ok(&handle.api),
             ClusterAccess::OnDemand(request, api) => {
-                let connecting = || Box::pin(connect_to(request, self.process));
+                let connecting = || Box::pin(connect_to_api(request, self.process));
                 api.get_or_try_init(connecting).await
             }
         }
     }
 
-    async fn until_ended<T>(
+    async fn await_or_cancel<T>(
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let limited = limited(self.beside.timeout, "nothing was made", Box::pin(work));
+        let limited = with_time_limit(self.helper_args.timeout, "nothing was made", Box::pin(work));
         until_interrupted(self.process.signals, limited).await
     }
 }
 
-/// The object of mariadb-operator that a path means if there is no such local file.
-fn operator_object(place: &Place) -> Option<OperatorObject> {
+/// Returns the object of mariadb-operator that a path refers to, unless a local file has that path.
+fn parse_operator_object(place: &BackupLocation) -> Option<OperatorBackupName> {
     match place {
-        Place::Local(path) if !path.exists() => OperatorObject::parse(path.to_str()?),
+        BackupLocation::Local(path) if !path.exists() => OperatorBackupName::parse(path.to_str()?),
         _ => None,
     }
 }
 
-/// The path of a place that must be a single backup.
-pub(in crate::commands) fn file_path(place: &Place) -> Result<String, Failure> {
-    let is_one_backup = matches!(place, Place::Local(path) if is_backup_folder(path));
+/// Returns the path of `place`, or fails if it is a folder and not a single backup.
+pub(in crate::commands) fn single_backup_path(place: &BackupLocation) -> Result<String, Failure> {
+    let is_one_backup = matches!(place, BackupLocation::Local(path) if is_backup_folder(path));
     if place.is_folder() && !is_one_backup {
-        return Err(
-            Failure::new(Kind::Usage, format!("{place} names no single backup"))
-                .hint(format!("`backup list {place}` shows them")),
-        );
+        return Err(Failure::new(
+            FailureKind::Usage,
+            format!("{place} names no single backup"),
+        )
+        .hint(format!("`backup list {place}` shows them")));
     }
     Ok(place.path().into_owned())
 }

@@ -1,95 +1,106 @@
-//! Commands that begin an operation, from their arguments to its end.
+//! The commands that begin an operation, from their arguments to the end of the operation.
 
 use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::writes::Denied;
-use crate::carry_out::journal::Held;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::journal::JournalHandle;
 use crate::carry_out::operation::OperationEvent;
-use crate::carry_out::prepare::{Preparation, take, whole_set};
-use crate::cli::Request;
-use crate::cli::galera::{Bootstrap, BootstrapFlags, Recover};
+use crate::carry_out::prepare::{OperationPreparer, acquire_lock, read_stateful_set_json};
+use crate::cli::CommandLine;
+use crate::cli::galera::{BootstrapArgs, BootstrapFlags, RecoverArgs};
 use crate::cli::operation::{
-    ChangeVerb, Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs,
-    UpgradeArgs, Whole,
+    ChangeVerb, ClusterChangeArgs, FailoverArgs, PodChangeArgs, RebuildArgs, RestartArgs, Routing,
+    ScaleArgs, SwitchoverArgs, UpgradeArgs,
 };
 use crate::cli::pod_name::PodName;
-use crate::cli::pvc::{Expand, Prune};
-use crate::cli::write::{DryRun, Write};
-use crate::commands::cluster::{member, no_member};
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::memo::Choice;
-use crate::decide::operation::plan::Loss;
-use crate::decide::operation::prospect::Prospect;
-use crate::decide::operation::scale::Volumes;
-use crate::decide::operation::switchover::{Promotion, failover as failing};
-use crate::decide::operation::waits::Waits;
-use crate::decide::operation::{
-    choice, rebuild as rebuilding, scale as scaling, upgrade as upgrading,
-};
-use crate::failure::{Exit, Failure, Kind};
+use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
+use crate::cli::write::{ChangeFlags, DryRun};
+use crate::commands::cluster::{fail_invalid_pod_name, parse_pod_name};
+use crate::decide::operation::galera::chosen_bootstrap_node;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::preview::OperationPreview;
+use crate::decide::operation::lifecycle::wait_times::WaitTimes;
+use crate::decide::operation::plan::LossToken;
+use crate::decide::operation::plan::memo::BootstrapChoice;
+use crate::decide::operation::primary::switchover::SwitchoverRequest;
+use crate::decide::operation::primary::switchover::failover as failing;
+use crate::decide::operation::rolling::upgrade as upgrading;
+use crate::decide::operation::scale::ExistingVolumePolicy;
+use crate::decide::operation::{rebuild as rebuilding, scale as scaling};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::output::operation::{OperationMessages, OperationOutput, Progress};
+use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::process::{Process, until_interrupted};
 
-use super::desk::{Desk, carry_out, confirm, run, untouched};
+use super::context::{
+    OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
+    run_with_context,
+};
 
-pub fn change(
-    request: &Request,
+pub fn run_change_command(
+    request: &CommandLine,
     verb: &ChangeVerb,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
     match verb {
-        ChangeVerb::Stop(args) => whole(&Intent::Stop, request, args, process, printer),
-        ChangeVerb::Start(args) => whole(&Intent::Start, request, args, process, printer),
-        ChangeVerb::Suspend(args) => whole(&Intent::Suspend, request, args, process, printer),
-        ChangeVerb::Unsuspend(args) => whole(&Intent::Unsuspend, request, args, process, printer),
-        ChangeVerb::Upgrade(args) => upgrade(request, args, process, printer),
-        ChangeVerb::Restart(args) => restart(request, args, process, printer),
-        ChangeVerb::Switchover(args) => switchover(request, args, process, printer),
-        ChangeVerb::Failover(args) => failover(request, args, process, printer),
-        ChangeVerb::Scale(args) => scale(request, args, process, printer),
-        ChangeVerb::Rebuild(args) => rebuild(request, args, process, printer),
+        ChangeVerb::Stop(args) => begin_for_cluster(&Intent::Stop, request, args, process, printer),
+        ChangeVerb::Start(args) => {
+            begin_for_cluster(&Intent::Start, request, args, process, printer)
+        }
+        ChangeVerb::Suspend(args) => {
+            begin_for_cluster(&Intent::Suspend, request, args, process, printer)
+        }
+        ChangeVerb::Unsuspend(args) => {
+            begin_for_cluster(&Intent::Unsuspend, request, args, process, printer)
+        }
+        ChangeVerb::Upgrade(args) => run_upgrade(request, args, process, printer),
+        ChangeVerb::Restart(args) => run_restart(request, args, process, printer),
+        ChangeVerb::Switchover(args) => run_switchover(request, args, process, printer),
+        ChangeVerb::Failover(args) => run_failover(request, args, process, printer),
+        ChangeVerb::Scale(args) => run_scale(request, args, process, printer),
+        ChangeVerb::Rebuild(args) => run_rebuild(request, args, process, printer),
     }
 }
 
-/// `galera recover`.
-pub fn recover(
-    request: &Request,
-    args: &Recover,
+/// Runs `galera recover`.
+pub fn run_galera_recover(
+    request: &CommandLine,
+    args: &RecoverArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let intent = Intent::Recover(recovery(args.flags, None));
-    whole(&intent, request, &args.whole, process, printer)
+    let intent = Intent::Recover(recovery_request(args.flags, None));
+    begin_for_cluster(&intent, request, &args.whole, process, printer)
 }
 
-fn scale(
-    request: &Request,
+fn run_scale(
+    request: &CommandLine,
     args: &ScaleArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let volumes = match (args.reuse_pvcs, args.prune_pvcs) {
-        (true, _) => Volumes::Reuse,
-        (_, true) => Volumes::Prune,
-        _ => Volumes::Refuse,
+    let existing_volumes = match (args.reuse_pvcs, args.prune_pvcs) {
+        (true, _) => ExistingVolumePolicy::Reuse,
+        (_, true) => ExistingVolumePolicy::Prune,
+        _ => ExistingVolumePolicy::Refuse,
     };
-    let accepted = accepted(&args.accept_data_loss);
-    let asked = scaling::ScaleRequest {
+    let accepted_loss = parse_accepted_loss(&args.accept_data_loss);
+    let scale_request = scaling::ScaleRequest {
         replicas: args.replicas,
-        current: args.current_replicas,
-        volumes,
-        accepted,
+        expected_replicas: args.current_replicas,
+        existing_volumes,
+        accepted_loss,
     };
-    whole(
-        &Intent::Scale(asked),
+
+    begin_for_cluster(
+        &Intent::Scale(scale_request),
         request,
         &args.whole,
         process,
@@ -97,51 +108,54 @@ fn scale(
     )
 }
 
-fn rebuild(
-    request: &Request,
+fn run_rebuild(
+    request: &CommandLine,
     args: &RebuildArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let accepted = accepted(&args.one.accept_data_loss);
+    let accepted_loss = parse_accepted_loss(&args.one.accept_data_loss);
     let intent = |ordinal| {
         Intent::Rebuild(rebuilding::RebuildRequest {
             ordinal,
-            new_volume: args.new_volume,
-            accepted,
+            needs_new_volume: args.new_volume,
+            accepted_loss,
         })
     };
-    of_pod(intent, request, &args.one, process, printer)
+    begin_for_pod(intent, request, &args.one, process, printer)
 }
 
-fn upgrade(
-    request: &Request,
+fn run_upgrade(
+    request: &CommandLine,
     args: &UpgradeArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let (image, partition) = (args.image.clone(), args.partition);
+    let image = args.image.clone();
+    let partition = args.partition;
     let intent = Intent::Upgrade(upgrading::UpgradeRequest {
         image,
         partition,
-        skips_lts: args.allow_lts_skip,
+        allows_lts_skip: args.allow_lts_skip,
     });
-    // With --follow, only the partition changes: what Argo CD or Flux sets is left to it.
-    let whole_args = Whole {
+
+    // With --follow, only the partition changes. The fields that Argo CD or Flux sets are left to
+    // that tool.
+    let cluster_args = ClusterChangeArgs {
         gitops_paused: args.whole.gitops_paused || args.follow,
         ..args.whole.clone()
     };
-    whole(&intent, request, &whole_args, process, printer)
+    begin_for_cluster(&intent, request, &cluster_args, process, printer)
 }
 
-fn restart(
-    request: &Request,
+fn run_restart(
+    request: &CommandLine,
     args: &RestartArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
     let Some(pod) = &args.pod else {
-        return whole(
+        return begin_for_cluster(
             &Intent::Restart(None),
             request,
             &args.whole,
@@ -149,26 +163,28 @@ fn restart(
             printer,
         );
     };
-    let Some((set, ordinal)) = member(&pod.0) else {
-        return no_member(&pod.0, printer);
+
+    let Some((set_name, ordinal)) = parse_pod_name(&pod.0) else {
+        return fail_invalid_pod_name(&pod.0, printer);
     };
-    if let Some(other) = args
+    if let Some(other_name) = args
         .whole
         .target
         .as_ref()
         .map(TargetName::name)
-        .filter(|name| *name != set)
+        .filter(|name| *name != set_name)
     {
-        return printer.fail(&Failure::new(
-            Kind::Usage,
-            format!("{} is no pod of {other}", pod.0),
+        return printer.print_failure(&Failure::new(
+            FailureKind::Usage,
+            format!("{} is no pod of {other_name}", pod.0),
         ));
     }
-    let target = Some(TargetName::Any(set.to_owned()));
-    whole(
+
+    let target = Some(TargetName::Any(set_name.to_owned()));
+    begin_for_cluster(
         &Intent::Restart(Some(ordinal)),
         request,
-        &Whole {
+        &ClusterChangeArgs {
             target,
             ..args.whole.clone()
         },
@@ -177,22 +193,23 @@ fn restart(
     )
 }
 
-fn switchover(
-    request: &Request,
+fn run_switchover(
+    request: &CommandLine,
     args: &SwitchoverArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let name = |pod: &Option<PodName>| pod.as_ref().map(|pod| pod.0.clone());
-    let promotion = Promotion {
-        to: name(&args.to),
-        expected: name(&args.expected_primary),
-        max_lag: args.max_lag.as_secs(),
-        external: args.routing == Routing::External,
-        drain: args.drain.map(|time| time.as_secs()),
+    let pod_name = |pod: &Option<PodName>| pod.as_ref().map(|pod| pod.0.clone());
+    let promotion = SwitchoverRequest {
+        to: pod_name(&args.to),
+        expected_primary: pod_name(&args.expected_primary),
+        max_lag_seconds: args.max_lag.as_secs(),
+        has_external_routing: args.routing == Routing::External,
+        drain_seconds: args.drain.map(|time| time.as_secs()),
     };
+
     let to = promotion.to.clone();
-    promote(
+    begin_promotion(
         &Intent::Switchover(promotion),
         to,
         request,
@@ -202,43 +219,43 @@ fn switchover(
     )
 }
 
-fn failover(
-    request: &Request,
-    args: &Failover,
+fn run_failover(
+    request: &CommandLine,
+    args: &FailoverArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
     let to = args.to.as_ref().map(|pod| pod.0.clone());
-    let (external, accepted) = (
-        args.routing == Routing::External,
-        accepted(&args.accept_data_loss),
-    );
+    let is_routing_external = args.routing == Routing::External;
+    let accepted_loss = parse_accepted_loss(&args.accept_data_loss);
     let intent = Intent::Failover(failing::FailoverRequest {
         to: to.clone(),
-        external,
-        accepted,
+        has_external_routing: is_routing_external,
+        accepted_loss,
     });
-    promote(&intent, to, request, &args.whole, process, printer)
+    begin_promotion(&intent, to, request, &args.whole, process, printer)
 }
 
-/// `to`: the pod that is named, which also names its cluster.
-fn promote(
+/// Begins a switchover or a failover. `to` is the pod that the user named, which also identifies
+/// the cluster.
+fn begin_promotion(
     intent: &Intent,
     to: Option<String>,
-    request: &Request,
-    args: &Whole,
+    request: &CommandLine,
+    args: &ClusterChangeArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let of_pod = to
+    let cluster_of_pod = to
         .as_deref()
-        .and_then(member)
-        .map(|(set, _)| TargetName::Any(set.to_owned()));
-    let target = args.target.clone().or(of_pod);
-    whole(
+        .and_then(parse_pod_name)
+        .map(|(set_name, _)| TargetName::Any(set_name.to_owned()));
+    let target = args.target.clone().or(cluster_of_pod);
+
+    begin_for_cluster(
         intent,
         request,
-        &Whole {
+        &ClusterChangeArgs {
             target,
             ..args.clone()
         },
@@ -247,56 +264,67 @@ fn promote(
     )
 }
 
-/// `galera bootstrap`.
-pub fn bootstrap(
-    request: &Request,
-    args: &Bootstrap,
+/// Runs `galera bootstrap`.
+pub fn run_galera_bootstrap(
+    request: &CommandLine,
+    args: &BootstrapArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let accepted = accepted(&args.one.accept_data_loss);
-    let intent =
-        |ordinal| Intent::Recover(recovery(args.flags, Some(Choice { ordinal, accepted })));
-    of_pod(intent, request, &args.one, process, printer)
+    let accepted_loss = parse_accepted_loss(&args.one.accept_data_loss);
+    let intent = |ordinal| {
+        Intent::Recover(recovery_request(
+            args.flags,
+            Some(BootstrapChoice {
+                ordinal,
+                accepted_loss,
+            }),
+        ))
+    };
+    begin_for_pod(intent, request, &args.one, process, printer)
 }
 
-const fn recovery(flags: BootstrapFlags, choice: Option<Choice>) -> choice::RecoveryRequest {
-    choice::RecoveryRequest {
+const fn recovery_request(
+    flags: BootstrapFlags,
+    choice: Option<BootstrapChoice>,
+) -> chosen_bootstrap_node::RecoveryRequest {
+    chosen_bootstrap_node::RecoveryRequest {
         choice,
-        members: flags.replicas,
-        holds: flags.hold_traffic,
+        requested_members: flags.replicas,
+        holds_traffic: flags.hold_traffic,
     }
 }
 
-/// A command about one pod.
-fn of_pod(
+/// Begins an operation that targets one pod.
+fn begin_for_pod(
     intent: impl FnOnce(Ordinal) -> Intent,
-    request: &Request,
-    args: &OfPod,
+    request: &CommandLine,
+    args: &PodChangeArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let Some((set, ordinal)) = member(&args.pod.0) else {
-        return no_member(&args.pod.0, printer);
+    let Some((set_name, ordinal)) = parse_pod_name(&args.pod.0) else {
+        return fail_invalid_pod_name(&args.pod.0, printer);
     };
-    let target = Some(TargetName::Any(set.to_owned()));
-    let args = Whole {
+
+    let target = Some(TargetName::Any(set_name.to_owned()));
+    let args = ClusterChangeArgs {
         target,
         gitops_paused: args.gitops_paused,
         write: args.write,
     };
-    whole(&intent(ordinal), request, &args, process, printer)
+    begin_for_cluster(&intent(ordinal), request, &args, process, printer)
 }
 
-/// `pvc prune`.
-pub fn prune(
-    request: &Request,
-    args: &Prune,
+/// Runs `pvc prune`.
+pub fn run_pvc_prune(
+    request: &CommandLine,
+    args: &PvcPruneArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    of_claims(
-        &Intent::Prune(accepted(&args.accept_data_loss)),
+    begin_for_pvcs(
+        &Intent::PrunePvcs(parse_accepted_loss(&args.accept_data_loss)),
         request,
         (args.target.as_ref(), args.write),
         process,
@@ -304,15 +332,15 @@ pub fn prune(
     )
 }
 
-/// `pvc expand`.
-pub fn expand(
-    request: &Request,
-    args: &Expand,
+/// Runs `pvc expand`.
+pub fn run_pvc_expand(
+    request: &CommandLine,
+    args: &PvcExpandArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    of_claims(
-        &Intent::Expand(args.size.clone()),
+    begin_for_pvcs(
+        &Intent::ExpandPvcs(args.size.clone()),
         request,
         (args.target.as_ref(), args.write),
         process,
@@ -320,184 +348,240 @@ pub fn expand(
     )
 }
 
-/// A command about PVCs, after a check that `mariadb/NAME` names a cluster of mariadb-operator.
-fn of_claims(
+/// Begins an operation on PVCs, after checking that `mariadb/NAME` names a cluster of
+/// mariadb-operator.
+fn begin_for_pvcs(
     intent: &Intent,
-    request: &Request,
-    (named, write): (Option<&TargetName>, Write),
+    request: &CommandLine,
+    (target_name, write): (Option<&TargetName>, ChangeFlags),
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    run(
+    run_with_context(
         request,
-        (named, write),
+        (target_name, write),
         process,
         printer,
-        async |desk, api, target| {
-            if let Some(name @ TargetName::MariaDb(_)) = named {
-                Box::pin(observe::named(
+        async |context, api, target| {
+            if let Some(name @ TargetName::MariaDb(_)) = target_name {
+                Box::pin(observe::observe_named_cluster(
                     api,
                     name,
-                    Depth {
-                        exec: false,
-                        ..desk.depth
+                    ObserveOptions {
+                        should_exec: false,
+                        ..context.depth
                     },
                 ))
                 .await?;
             }
-            begin(desk, api, target, intent, false).await
+            begin_operation(context, api, target, intent, false).await
         },
     )
 }
 
-/// The flag may be repeated, and each may name several losses.
-fn accepted(losses: &[String]) -> Option<Loss> {
-    (!losses.is_empty()).then(|| Loss(losses.join("+")))
+/// Joins the values of `--accept-data-loss`. The flag may be repeated, and each value may name
+/// several losses.
+fn parse_accepted_loss(losses: &[String]) -> Option<LossToken> {
+    (!losses.is_empty()).then(|| LossToken(losses.join("+")))
 }
 
-pub(super) fn whole(
+pub(super) fn begin_for_cluster(
     intent: &Intent,
-    request: &Request,
-    args: &Whole,
+    request: &CommandLine,
+    args: &ClusterChangeArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    run(
+    run_with_context(
         request,
         (args.target.as_ref(), args.write),
         process,
         printer,
-        async |desk, api, target| begin(desk, api, target, intent, args.gitops_paused).await,
+        async |context, api, target| {
+            begin_operation(context, api, target, intent, args.gitops_paused).await
+        },
     )
 }
 
-/// How often a plan is validated whose objects change in between: an operator that has just found an outage writes its own object several
-/// times a second (seen with 25.10.4).
-const PROOFS: u32 = 3;
+/// The maximum number of times that a plan is validated while its objects keep changing. An
+/// operator that has just detected an outage writes its own object several times a second (seen
+/// with 25.10.4).
+const MAX_VALIDATION_ATTEMPTS: u32 = 3;
 
-/// From a request to its end: prepared, confirmed, carried out.
-pub async fn begin(
-    desk: &mut Desk<'_>,
+/// Prepares a new operation, asks for confirmation, and carries it out.
+pub async fn begin_operation(
+    context: &mut OperationContext<'_>,
     api: &Api,
     target: &Target,
     intent: &Intent,
-    gitops_paused: bool,
+    is_gitops_paused: bool,
 ) -> Result<OperationOutput, Failure> {
-    let (clock, pace) = (desk.process.clock, desk.process.pace);
-    let told = OperationMessages::of(target, intent, desk.flags.clone());
-    let mut preparation = Preparation {
+    let clock = context.process.clock;
+    let pace = context.process.pace;
+    let messages = OperationMessages::from_intent(target, intent, context.flags.clone());
+    let mut preparation = OperationPreparer {
         api,
         target,
         intent,
-        depth: desk.depth,
+        depth: context.depth,
         pace,
-        gitops_paused,
-        waited: false,
+        is_gitops_paused,
+        has_waited: false,
     };
-    let (signals, dry_run) = (desk.process.signals, desk.write.dry_run != DryRun::None);
-    let (began, mut proofs) = (Instant::now(), 0);
-    let first = async {
+
+    let signals = context.process.signals;
+    let is_dry_run = context.write_options.dry_run != DryRun::None;
+    let began = Instant::now();
+    let mut validation_count = 0;
+    let prepare_and_validate = async {
         loop {
-            let set = whole_set(api, target).await?;
+            let set_json = read_stateful_set_json(api, target).await?;
             let mut held =
-                Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
-            let ready = match awaited(desk, &mut preparation, &set, &held).await? {
-                Prospect::Wait { why, limit, .. } if dry_run => {
-                    return Ok(Err(told.would_wait(&why, limit)));
-                }
-                Prospect::Wait { why, .. } => return Ok(Err(told.waited(&why, began.elapsed()))),
-                Prospect::Nothing(why) => return Ok(Err(told.nothing(why))),
-                Prospect::Reached { task, ends_current } => {
-                    if ends_current && !dry_run {
-                        held.drop_if_yielding().await;
-                    }
-                    return Ok(Err(told.about(&task).reached()));
-                }
-                Prospect::Refused(refusal) => return Ok(Err(told.refused(&refusal, false))),
-                Prospect::Ready(ready) => ready,
-            };
-            let answers = match desk.write.dry_run {
-                DryRun::Client => Vec::new(),
-                DryRun::None | DryRun::Server => preparation.prove(&set, &ready).await,
-            };
-            proofs += 1;
-            if proofs == PROOFS
-                || !answers
-                    .iter()
-                    .flatten()
-                    .any(|answer| matches!(answer, Err(Denied::Changed | Denied::Gone)))
+                JournalHandle::read(api, target, context.holder.clone(), clock, pace.patience)
+                    .await?;
+            let prepared = match prepare_when_ready(context, &mut preparation, &set_json, &held)
+                .await?
             {
-                return Ok(Ok((set, held, ready, answers)));
+                OperationPreview::Wait { why, limit, .. } if is_dry_run => {
+                    return Ok(Err(messages.would_wait_output(&why, limit)));
+                }
+                OperationPreview::Wait { why, .. } => {
+                    return Ok(Err(messages.wait_timed_out_output(&why, began.elapsed())));
+                }
+                OperationPreview::NothingToDo(why) => return Ok(Err(messages.nothing_to_do(why))),
+                OperationPreview::AlreadyReached {
+                    task,
+                    ends_current_operation,
+                } => {
+                    if ends_current_operation && !is_dry_run {
+                        held.abort_if_yielding().await;
+                    }
+                    return Ok(Err(messages.with_task(&task).goal_already_reached()));
+                }
+                OperationPreview::Refused(refusal) => {
+                    return Ok(Err(messages.refusal_output(&refusal, false)));
+                }
+                OperationPreview::Ready(prepared) => prepared,
+            };
+
+            let dry_run_results = match context.write_options.dry_run {
+                DryRun::Client => Vec::new(),
+                DryRun::None | DryRun::Server => {
+                    preparation.dry_run_steps(&set_json, &prepared).await
+                }
+            };
+            validation_count += 1;
+            let have_objects_changed = dry_run_results.iter().flatten().any(|result| {
+                matches!(
+                    result,
+                    Err(ChangeFailure::Conflict | ChangeFailure::NotFound)
+                )
+            });
+            if validation_count == MAX_VALIDATION_ATTEMPTS || !have_objects_changed {
+                return Ok(Ok((set_json, held, prepared, dry_run_results)));
             }
         }
     };
-    let (set, mut held, ready, answers) =
-        match until_interrupted(signals, first).await.map_err(untouched)? {
-            Ok(found) => found,
-            Err(answer) => return Ok(answer),
+
+    let (set_json, mut held, prepared, dry_run_results) =
+        match until_interrupted(signals, prepare_and_validate)
+            .await
+            .map_err(add_nothing_changed_note)?
+        {
+            Ok(validated) => validated,
+            Err(output) => return Ok(output),
         };
-    let told = told.about(&ready.task);
-    match desk.write.dry_run {
+
+    let messages = messages.with_task(&prepared.task);
+    match context.write_options.dry_run {
         DryRun::None => {}
-        DryRun::Client => return Ok(told.planned(&ready.plan, None)),
-        DryRun::Server => return Ok(told.planned(&ready.plan, Some(&answers))),
+        DryRun::Client => return Ok(messages.dry_run_output(&prepared.plan, None)),
+        DryRun::Server => {
+            return Ok(messages.dry_run_output(&prepared.plan, Some(&dry_run_results)));
+        }
     }
-    if let Some(failure) = told.not_accepted(&answers) {
-        return told.rejected(failure, &ready.plan, &answers);
+    if let Some(failure) = messages.first_rejection(&dry_run_results) {
+        return messages.rejected_plan_output(failure, &prepared.plan, &dry_run_results);
     }
-    if let Some(answer) = confirm(desk, &told, &ready.plan).await? {
-        return Ok(answer);
+    if let Some(output) = confirm_plan(context, &messages, &prepared.plan).await? {
+        return Ok(output);
     }
-    let operation = ready.operation(desk.holder.clone(), clock.now());
-    if let Err(why) = take(&mut held, &set, &operation).await {
-        return told.not_taken(why);
+
+    let operation = prepared.into_operation(context.holder.clone(), clock.now());
+    if let Err(why) = acquire_lock(&mut held, &set_json, &operation).await {
+        return messages.lock_not_acquired_output(why);
     }
-    Box::pin(carry_out(desk, api, &told, &set, &mut held)).await
+    Box::pin(run_confirmed_operation(
+        context, api, &messages, &set_json, &mut held,
+    ))
+    .await
 }
 
-/// Waits for a cluster that may get ready by itself. If that takes too long, the result is the wait.
-async fn awaited(
-    desk: &mut Desk<'_>,
-    preparation: &mut Preparation<'_>,
-    set: &Value,
-    held: &Held<'_>,
-) -> Result<Prospect, Failure> {
-    let (began, mut waits) = (Instant::now(), Waits::default());
-    let mut told = String::new();
-    let mut hidden: Option<Instant> = None;
+/// Prepares the operation, waiting for a cluster that may become ready by itself. Returns
+/// [`OperationPreview::Wait`] if that takes too long.
+async fn prepare_when_ready(
+    context: &mut OperationContext<'_>,
+    preparation: &mut OperationPreparer<'_>,
+    set_json: &Value,
+    held: &JournalHandle<'_>,
+) -> Result<OperationPreview, Failure> {
+    let began = Instant::now();
+    let mut wait_times = WaitTimes::default();
+    let mut reported_reason = String::new();
+    let mut transient_refusal_since: Option<Instant> = None;
+
     loop {
-        let found = Box::pin(preparation.prepare(set, &held.journal)).await?;
-        let (why, limit, then) = match found {
-            Prospect::Wait { why, limit, then } => {
-                hidden = None;
-                (why, limit, then)
+        let preview = Box::pin(preparation.prepare(set_json, &held.journal)).await?;
+        let (why, limit, begins_after_limit) = match preview {
+            OperationPreview::Wait {
+                why,
+                limit,
+                begins_after_limit,
+            } => {
+                transient_refusal_since = None;
+                (why, limit, begins_after_limit)
             }
-            Prospect::Refused(refusal)
-                if refusal.may_pass && desk.write.dry_run == DryRun::None =>
+            OperationPreview::Refused(refusal)
+                if refusal.may_be_transient && context.write_options.dry_run == DryRun::None =>
             {
-                if hidden.get_or_insert_with(Instant::now).elapsed() >= 2 * desk.process.pace.settle
+                if transient_refusal_since
+                    .get_or_insert_with(Instant::now)
+                    .elapsed()
+                    >= 2 * context.process.pace.settle
                 {
-                    return Ok(Prospect::Refused(refusal));
+                    return Ok(OperationPreview::Refused(refusal));
                 }
-                (refusal.summary, desk.process.pace.patience, false)
+                (refusal.summary, context.process.pace.patience, false)
             }
-            found => return Ok(found),
+            preview => return Ok(preview),
         };
-        let late = desk
+
+        let is_past_deadline = context
             .deadline
             .is_some_and(|deadline| Instant::now() >= deadline);
-        let spent = waits.under(limit, began.elapsed());
-        let long = spent >= limit.min(desk.process.pace.reform);
-        if then && long && !late {
-            preparation.waited = true;
-        } else if desk.write.dry_run != DryRun::None || late || spent >= limit {
-            return Ok(Prospect::Wait { why, limit, then });
+        let spent = wait_times.record_check(limit, began.elapsed());
+        let has_waited_long_enough = spent >= limit.min(context.process.pace.reform);
+        if begins_after_limit && has_waited_long_enough && !is_past_deadline {
+            preparation.has_waited = true;
+        } else if context.write_options.dry_run != DryRun::None
+            || is_past_deadline
+            || spent >= limit
+        {
+            return Ok(OperationPreview::Wait {
+                why,
+                limit,
+                begins_after_limit,
+            });
         }
-        if told != why {
-            desk.printer
-                .step(&Progress::new(&OperationEvent::Waits { why: &why }));
-            told = why;
+
+        if reported_reason != why {
+            context
+                .printer
+                .print_operation_progress(&ProgressEvent::new(&OperationEvent::Waiting {
+                    why: &why,
+                }));
+            reported_reason = why;
         }
-        tokio::time::sleep(desk.process.pace.check).await;
+        tokio::time::sleep(context.process.pace.check).await;
     }
 }

@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use crate::api::Api;
 use crate::carry_out::journal::StoredJournal;
-use crate::carry_out::operation::check;
-use crate::cli::Request;
-use crate::cli::operation::Going;
+use crate::carry_out::operation::check_cluster;
+use crate::cli::CommandLine;
+use crate::cli::operation::ResumeArgs;
 use crate::cli::write::DryRun;
-use crate::decide::operation::give_up::by_hand;
-use crate::decide::operation::journal::Operation;
-use crate::decide::operation::resumption::held_by;
-use crate::decide::operation::switchover::outcome::writable_servers;
+use crate::decide::operation::lifecycle::give_up::plan_manual_completion;
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
+use crate::decide::operation::primary::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;
@@ -19,91 +19,104 @@ use crate::output::operation::{OperationMessages, OperationOutput};
 use crate::output::prompt;
 use crate::process::{Pace, Process, until_interrupted};
 
-use super::desk::{Desk, run, untouched};
+use super::context::{OperationContext, add_nothing_changed_note, run_with_context};
 
-pub(super) fn give_up(
-    request: &Request,
-    args: &Going,
+pub(super) fn run_give_up(
+    request: &CommandLine,
+    args: &ResumeArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    run(
+    run_with_context(
         request,
         (args.target.as_ref(), args.write),
         process,
         printer,
-        async |desk, api, target| unlock(desk, api, target).await,
+        async |context, api, target| give_up_operation(context, api, target).await,
     )
 }
 
-async fn unlock(
-    desk: &mut Desk<'_>,
+async fn give_up_operation(
+    context: &mut OperationContext<'_>,
     api: &Api,
     target: &Target,
 ) -> Result<OperationOutput, Failure> {
-    let Some(found) = StoredJournal::read(api, target)
+    let Some(stored_journal) = StoredJournal::read(api, target)
         .await?
-        .filter(StoredJournal::locks)
+        .filter(StoredJournal::is_locked)
     else {
         return Ok(OperationMessages::nothing_to_resume(target));
     };
-    let operation = found
+
+    let operation = stored_journal
         .journal
         .as_ref()
         .ok()
         .and_then(|journal| journal.current.as_ref());
-    let told = OperationMessages::of_given_up(target, operation, desk.flags.clone());
-    if let Some(holder) = found.holder() {
-        let pace = desk.process.pace;
-        desk.printer
-            .brief(|out| told.watches(holder, pace.silence, out));
-        let still = stands_still(api, target, &found, pace);
-        if !until_interrupted(desk.process.signals, still)
+    let messages = OperationMessages::for_give_up(target, operation, context.flags.clone());
+
+    if let Some(holder) = stored_journal.holder() {
+        let pace = context.process.pace;
+        context
+            .printer
+            .print_to_stderr(|out| messages.render_heartbeat_wait(holder, pace.silence, out));
+        let watching = has_heartbeat_stopped(api, target, &stored_journal, pace);
+        if !until_interrupted(context.process.signals, watching)
             .await
-            .map_err(untouched)?
+            .map_err(add_nothing_changed_note)?
         {
-            return Ok(told.refused(&held_by(target, holder), true));
+            return Ok(messages.refusal_output(&lock_held_refusal(target, holder), true));
         }
     }
+
     let bootstrap_node = operation
         .and_then(|operation| operation.memo.bootstrap_node)
         .map(|node| node.ordinal);
-    let seen = until_interrupted(
-        desk.process.signals,
-        Box::pin(check(api, target, desk.depth, bootstrap_node)),
+    let snapshot = until_interrupted(
+        context.process.signals,
+        Box::pin(check_cluster(api, target, context.depth, bootstrap_node)),
     )
     .await
-    .map_err(untouched)?;
-    let left = by_hand(&seen, found.journal.as_ref().ok());
-    if desk.write.dry_run != DryRun::None {
-        return Ok(told.given_up(left, true));
+    .map_err(add_nothing_changed_note)?;
+    let manual_completion = plan_manual_completion(&snapshot, stored_journal.journal.as_ref().ok());
+
+    if context.write_options.dry_run != DryRun::None {
+        return Ok(messages.given_up_output(manual_completion, true));
     }
-    if !desk.write.yes {
-        if !desk.asker.can_ask() {
-            return Ok(told.no_terminal());
+    if !context.write_options.yes {
+        if !context.prompter.can_ask() {
+            return Ok(messages.no_terminal_output());
         }
-        let question = told.asks_to_give_up();
-        let asked = desk.asker.confirm(&question, desk.printer);
-        let answer = until_interrupted(desk.process.signals, async { Ok(asked.await) })
+        let question = messages.give_up_question();
+        let asking = context.prompter.confirm(&question, context.printer);
+        let confirmation = until_interrupted(context.process.signals, async { Ok(asking.await) })
             .await
-            .map_err(untouched)?;
-        if answer != prompt::Confirmation::Yes {
-            return Ok(told.declined());
+            .map_err(add_nothing_changed_note)?;
+        if confirmation != prompt::Confirmation::Yes {
+            return Ok(messages.declined_output());
         }
     }
-    found
-        .give_up(api, target, &desk.holder.who, desk.process.clock.now())
+
+    stored_journal
+        .give_up(
+            api,
+            target,
+            &context.holder.user_at_host,
+            context.process.clock.now(),
+        )
         .await?;
-    let writers =
-        writable_servers(&seen).filter(|_| operation.is_some_and(Operation::moves_primary));
-    Ok(told.given_up(left, false).with_state(writers.as_deref()))
+    let writers = describe_writable_servers(&snapshot)
+        .filter(|_| operation.is_some_and(Operation::moves_primary));
+    Ok(messages
+        .given_up_output(manual_completion, false)
+        .with_state(writers.as_deref()))
 }
 
-/// Whether the operation does not change for as long as a heartbeat may stop (safety E1).
-async fn stands_still(
+/// Whether the stored operation stays unchanged for the whole heartbeat timeout (safety E1).
+async fn has_heartbeat_stopped(
     api: &Api,
     target: &Target,
-    found: &StoredJournal,
+    stored_journal: &StoredJournal,
     pace: Pace,
 ) -> Result<bool, Failure> {
     let began = Instant::now();
@@ -111,10 +124,11 @@ async fn stands_still(
         tokio::time::sleep(pace.silence / 20).await;
         if !StoredJournal::read(api, target)
             .await?
-            .is_some_and(|now| now.is_as(found))
+            .is_some_and(|latest| latest.has_same_operation_as(stored_journal))
         {
             return Ok(false);
         }
     }
+
     Ok(true)
 }

@@ -1,98 +1,114 @@
-//! `operation …`: shows, resumes and aborts operations. The commands that start one are in [`begin`].
+//! `operation …`: shows, resumes and aborts operations. The commands that start one are in
+//! [`begin`].
 
 mod begin;
-mod desk;
+mod context;
 mod give_up;
 mod restore;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::custody::custody;
 use crate::api::objects::get_stateful_set;
-use crate::carry_out::journal::{Held, Unwritten, all};
-use crate::carry_out::operation::check_for;
-use crate::carry_out::prepare::{stands_still, unseen, whole_set};
-use crate::cli::Request;
-use crate::cli::operation::{Going, OperationVerb, TargetArgs};
+use crate::api::other_writers::read_other_writers;
+use crate::carry_out::journal::{JournalHandle, JournalWriteError, list_operation_journals};
+use crate::carry_out::operation::check_cluster_for_goal;
+use crate::carry_out::prepare::{
+    read_stateful_set_json, unknown_fact_failure, wait_for_stale_heartbeat,
+};
+use crate::cli::CommandLine;
+use crate::cli::operation::{OperationVerb, ResumeArgs, TargetArgs};
 use crate::cli::write::DryRun;
-use crate::commands::cluster::changed_target;
-use crate::decide::operation::goal::Goal;
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::journal::{Holder, Operation};
-use crate::decide::operation::resumption::{held_by, unfinished};
-use crate::decide::operation::switchover::outcome::writable_servers;
-use crate::decide::operation::upgrade::UpgradeRequest;
-use crate::decide::volumes::prune::autoscaled;
+use crate::commands::cluster::select_target_to_change;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
+use crate::decide::operation::lifecycle::resumption::{
+    lock_held_refusal, unfinished_operation_refusal,
+};
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::primary::switchover::outcome::describe_writable_servers;
+use crate::decide::operation::rolling::upgrade::UpgradeRequest;
+use crate::decide::volumes::prune::autoscaler_refusal;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;
-use crate::output::command_line::OwnFlags;
+use crate::output::command_line::InheritedFlags;
 use crate::output::operation::{JournalList, JournalStatus, OperationMessages, OperationOutput};
 use crate::process::{Process, run_async, until_interrupted};
 
-use desk::{Desk, carry_out, confirm, run, shown, untouched};
+use context::{
+    OperationContext, add_nothing_changed_note, confirm_plan, print_operation_output,
+    run_confirmed_operation, run_with_context,
+};
 
-pub use begin::{bootstrap, change, expand, prune, recover};
-pub use restore::restore;
+pub use begin::{
+    run_change_command, run_galera_bootstrap, run_galera_recover, run_pvc_expand, run_pvc_prune,
+};
+pub use restore::run_restore;
 
-/// `operation …`.
-pub fn operations(
-    request: &Request,
+/// Runs a subcommand of `operation`.
+pub fn run_operation_command(
+    request: &CommandLine,
     verb: &OperationVerb,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
     match verb {
-        OperationVerb::List => list(request, process, printer),
-        OperationVerb::Show(args) => show(request, args, process, printer),
-        OperationVerb::Stop(args) => ask_to_stop(request, args, process, printer),
-        OperationVerb::Resume(args) => continue_operation(request, args, false, process, printer),
+        OperationVerb::List => list_operations(request, process, printer),
+        OperationVerb::Show(args) => show_operation(request, args, process, printer),
+        OperationVerb::Stop(args) => request_stop(request, args, process, printer),
+        OperationVerb::Resume(args) => run_resume_or_abort(request, args, false, process, printer),
         OperationVerb::Abort(args) if args.give_up => {
-            give_up::give_up(request, &args.going, process, printer)
+            give_up::run_give_up(request, &args.going, process, printer)
         }
         OperationVerb::Abort(args) => {
-            continue_operation(request, &args.going, true, process, printer)
+            run_resume_or_abort(request, &args.going, true, process, printer)
         }
     }
 }
 
-fn continue_operation(
-    request: &Request,
-    args: &Going,
-    abort: bool,
+fn run_resume_or_abort(
+    request: &CommandLine,
+    args: &ResumeArgs,
+    should_abort: bool,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    run(
+    run_with_context(
         request,
         (args.target.as_ref(), args.write),
         process,
         printer,
-        async |desk, api, target| resume(request, desk, api, target, abort).await,
+        async |context, api, target| {
+            resume_operation(request, context, api, target, should_abort).await
+        },
     )
 }
 
-async fn resume(
-    request: &Request,
-    desk: &mut Desk<'_>,
+async fn resume_operation(
+    request: &CommandLine,
+    context: &mut OperationContext<'_>,
     api: &Api,
     target: &Target,
-    abort: bool,
+    should_abort: bool,
 ) -> Result<OperationOutput, Failure> {
-    let (clock, pace) = (desk.process.clock, desk.process.pace);
-    let set = whole_set(api, target).await?;
-    let mut held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
+    let clock = context.process.clock;
+    let pace = context.process.pace;
+    let set_json = read_stateful_set_json(api, target).await?;
+    let mut held =
+        JournalHandle::read(api, target, context.holder.clone(), clock, pace.patience).await?;
     let Some(current) = held.journal.current.clone() else {
-        let same = held.journal.set_uid == set["metadata"]["uid"].as_str().unwrap_or_default();
-        if !abort
-            && same
-            && held
-                .journal
-                .rests(&get_stateful_set(api, &target.namespace, &target.name).await?)
+        let is_same_set =
+            held.journal.set_uid == set_json["metadata"]["uid"].as_str().unwrap_or_default();
+        if !should_abort
+            && is_same_set
+            && held.journal.is_upgrade_paused_at_partition(
+                &get_stateful_set(api, &target.namespace, &target.name).await?,
+            )
         {
-            // It is complete up to its partition; the rest of the rollout is a new operation.
-            return Box::pin(begin::begin(
-                desk,
+            // The upgrade is complete up to its partition. The rest of the rollout is a new
+            // operation.
+            return Box::pin(begin::begin_operation(
+                context,
                 api,
                 target,
                 &Intent::Upgrade(UpgradeRequest::default()),
@@ -102,103 +118,136 @@ async fn resume(
         }
         return Ok(OperationMessages::nothing_to_resume(target));
     };
-    let told = OperationMessages::of_operation(target, &current, desk.flags.clone());
-    if held.journal.set_uid != set["metadata"]["uid"].as_str().unwrap_or_default() {
-        return Ok(told.of_another_set());
+
+    let messages = OperationMessages::from_operation(target, &current, context.flags.clone());
+    if held.journal.set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
+        return Ok(messages.orphaned_operation_output());
     }
-    // Like `restore` itself: it may take hours, and clients wait for its end.
-    if matches!(current.goal, Goal::Restore | Goal::Replace) && !request.has_timeout {
-        desk.deadline = None;
+    // As in `restore` itself, there is no default time limit: it may take hours, and clients wait
+    // for its end.
+    if matches!(current.goal, Goal::LogicalRestore | Goal::PhysicalRestore) && !request.has_timeout
+    {
+        context.deadline = None;
     }
-    if let Some(answer) = still_held(desk, &told, &mut held).await? {
-        return Ok(answer);
+
+    if let Some(output) = refuse_if_still_held(context, &messages, &mut held).await? {
+        return Ok(output);
     }
     let Some(mut operation) = held.journal.current.clone() else {
         return Ok(OperationMessages::nothing_to_resume(target));
     };
-    if (operation.started, operation.goal.yields()) != (current.started, current.goal.yields()) {
-        return Ok(told.refused(&unfinished(target, &operation), true));
+    if (operation.started_at, operation.goal.is_preemptible())
+        != (current.started_at, current.goal.is_preemptible())
+    {
+        return Ok(messages.refusal_output(&unfinished_operation_refusal(target, &operation), true));
     }
-    let checking = check_for(
+
+    let checking = check_cluster_for_goal(
         operation.goal,
         api,
         target,
-        desk.depth,
+        context.depth,
         operation.memo.bootstrap_node.map(|node| node.ordinal),
     );
-    let seen = until_interrupted(desk.process.signals, Box::pin(checking))
+    let snapshot = until_interrupted(context.process.signals, Box::pin(checking))
         .await
-        .map_err(untouched)?;
-    let mut remaining = operation.resume(&seen, abort).map_err(unseen)?;
-    if operation.goal == Goal::Prune && !operation.aborting {
-        remaining = autoscaled(&target.name, &custody(api, &target.namespace, &set).await)
-            .map_or(remaining, Err);
+        .map_err(add_nothing_changed_note)?;
+
+    let mut remaining_plan = operation
+        .prepare_resume(&snapshot, should_abort)
+        .map_err(unknown_fact_failure)?;
+    if operation.goal == Goal::PrunePvcs && !operation.is_aborting {
+        remaining_plan = autoscaler_refusal(
+            &target.name,
+            &read_other_writers(api, &target.namespace, &set_json).await,
+        )
+        .map_or(remaining_plan, Err);
     }
-    let plan = match remaining {
+    let plan = match remaining_plan {
         Ok(plan) => plan,
         Err(refusal) => {
-            if desk.write.dry_run == DryRun::None {
-                held.drop_if_yielding().await;
+            if context.write_options.dry_run == DryRun::None {
+                held.abort_if_yielding().await;
             }
-            let writers = writable_servers(&seen).filter(|_| operation.moves_primary());
-            let refused = told.refused(&refusal, held.journal.current.is_some());
+            let writers =
+                describe_writable_servers(&snapshot).filter(|_| operation.moves_primary());
+            let refused = messages.refusal_output(&refusal, held.journal.current.is_some());
             return Ok(refused.with_state(writers.as_deref()));
         }
     };
-    let told = told.about(&operation.task);
-    if desk.write.dry_run != DryRun::None {
-        return Ok(told.planned(&plan, None));
+
+    let messages = messages.with_task(&operation.task);
+    if context.write_options.dry_run != DryRun::None {
+        return Ok(messages.dry_run_output(&plan, None));
     }
-    if !operation.aborting && !plan.is_within(&operation.plan) {
-        desk.printer.brief(|out| told.other_plan(out));
+    if !operation.is_aborting && !plan.is_covered_by(&operation.confirmed_plan) {
+        context
+            .printer
+            .print_to_stderr(|out| messages.render_plan_changed(out));
     }
-    if let Some(answer) = confirm(desk, &told, &plan).await? {
-        return Ok(answer);
+    if let Some(output) = confirm_plan(context, &messages, &plan).await? {
+        return Ok(output);
     }
-    operation.holder = Some(desk.holder.clone());
-    operation.plan = plan;
+
+    operation.holder = Some(context.holder.clone());
+    operation.confirmed_plan = plan;
     if let Err(why) = held
         .write(|journal| {
             journal.current = Some(Operation {
-                beat: beat(journal),
+                heartbeat: last_heartbeat(journal),
                 ..operation.clone()
             });
         })
         .await
     {
-        return told.not_taken(why);
+        return messages.lock_not_acquired_output(why);
     }
-    Box::pin(carry_out(desk, api, &told, &set, &mut held)).await
+
+    Box::pin(run_confirmed_operation(
+        context, api, &messages, &set_json, &mut held,
+    ))
+    .await
 }
 
-/// The refusal if another client still carries the operation out.
-async fn still_held(
-    desk: &mut Desk<'_>,
-    told: &OperationMessages<'_>,
-    held: &mut Held<'_>,
+/// Watches the heartbeat, and returns a refusal if another client is still carrying out the
+/// operation.
+async fn refuse_if_still_held(
+    context: &mut OperationContext<'_>,
+    messages: &OperationMessages<'_>,
+    held: &mut JournalHandle<'_>,
 ) -> Result<Option<OperationOutput>, Failure> {
-    let holder = |held: &Held<'_>| held.journal.current.as_ref()?.holder.clone();
-    let (Some(before), pace) = (holder(held), desk.process.pace) else {
+    let current_holder = |held: &JournalHandle<'_>| held.journal.current.as_ref()?.holder.clone();
+    let (Some(previous_holder), pace) = (current_holder(held), context.process.pace) else {
         return Ok(None);
     };
-    desk.printer
-        .brief(|out| told.watches(Some(&before), pace.silence, out));
-    let is_still = until_interrupted(desk.process.signals, stands_still(held, pace))
-        .await
-        .map_err(untouched)?;
-    Ok((!is_still).then(|| told.refused(&held_by(told.target, holder(held).as_ref()), true)))
+
+    context.printer.print_to_stderr(|out| {
+        messages.render_heartbeat_wait(Some(&previous_holder), pace.silence, out);
+    });
+    let is_heartbeat_stopped = until_interrupted(
+        context.process.signals,
+        wait_for_stale_heartbeat(held, pace),
+    )
+    .await
+    .map_err(add_nothing_changed_note)?;
+    Ok((!is_heartbeat_stopped).then(|| {
+        messages.refusal_output(
+            &lock_held_refusal(messages.target, current_holder(held).as_ref()),
+            true,
+        )
+    }))
 }
 
-/// The heartbeat continues from its last value.
-fn beat(journal: &crate::decide::operation::journal::Journal) -> u64 {
+/// The last value of the heartbeat, from which a new holder continues.
+fn last_heartbeat(journal: &crate::decide::operation::lifecycle::journal::Journal) -> u64 {
     journal
         .current
         .as_ref()
-        .map_or(0, |operation| operation.beat)
+        .map_or(0, |operation| operation.heartbeat)
 }
 
-fn list(request: &Request, process: &Process, printer: &mut Printer) -> Exit {
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
+fn list_operations(request: &CommandLine, process: &Process, printer: &mut Printer) -> Exit {
+    let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -206,21 +255,27 @@ fn list(request: &Request, process: &Process, printer: &mut Printer) -> Exit {
             process.home.as_deref(),
         )
         .await?;
-        all(&api, api.namespace()).await
+        list_operation_journals(&api, api.namespace()).await
     };
+
     match run_async(process.signals, work) {
-        Ok(found) => printer.show(&JournalList {
-            items: found
+        Ok(journals) => printer.print_result(&JournalList {
+            items: journals
                 .iter()
                 .map(|(target, journal)| JournalStatus::new(target, journal, &flags))
                 .collect(),
         }),
-        Err(failure) => printer.fail(&failure),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-fn show(request: &Request, args: &TargetArgs, process: &Process, printer: &mut Printer) -> Exit {
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
+fn show_operation(
+    request: &CommandLine,
+    args: &TargetArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -228,30 +283,32 @@ fn show(request: &Request, args: &TargetArgs, process: &Process, printer: &mut P
             process.home.as_deref(),
         )
         .await?;
-        let target = changed_target(&api, args.target.as_ref(), false, process.terminal).await?;
-        let held = Held::read(
+        let target =
+            select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
+        let held = JournalHandle::read(
             &api,
             &target,
-            reader(process),
+            holder_without_session(process),
             process.clock,
             process.pace.patience,
         )
         .await?;
         Ok(JournalStatus::new(&target, &held.journal, &flags))
     };
+
     match run_async(process.signals, work) {
-        Ok(journal) => printer.show(&journal),
-        Err(failure) => printer.fail(&failure),
+        Ok(journal) => printer.print_result(&journal),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-fn ask_to_stop(
-    request: &Request,
+fn request_stop(
+    request: &CommandLine,
     args: &TargetArgs,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
+    let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(
             &(&request.connection).into(),
@@ -259,35 +316,39 @@ fn ask_to_stop(
             process.home.as_deref(),
         )
         .await?;
-        let target = changed_target(&api, args.target.as_ref(), false, process.terminal).await?;
-        let mut held = Held::read(
+        let target =
+            select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
+        let mut held = JournalHandle::read(
             &api,
             &target,
-            reader(process),
+            holder_without_session(process),
             process.clock,
             process.pace.patience,
         )
         .await?;
+
         let Some(current) = held.journal.current.clone() else {
             return Ok(OperationMessages::nothing_to_resume(&target));
         };
-        let told = OperationMessages::of_operation(&target, &current, flags.clone());
+        let messages = OperationMessages::from_operation(&target, &current, flags.clone());
         let Some(holder) = &current.holder else {
-            return Ok(told.stands_already());
+            return Ok(messages.not_running_output());
         };
-        match held.ask_to_stop().await {
-            Ok(()) => Ok(told.asked_to_stop(holder)),
-            Err(Unwritten::TakenOver(_)) => Ok(told.stands_already()),
-            Err(Unwritten::Failed(failure)) => Err(failure),
+
+        match held.request_stop().await {
+            Ok(()) => Ok(messages.stop_requested_output(holder)),
+            Err(JournalWriteError::TakenOver(_)) => Ok(messages.not_running_output()),
+            Err(JournalWriteError::Failed(failure)) => Err(failure),
         }
     };
-    shown(run_async(process.signals, work), printer)
+
+    print_operation_output(run_async(process.signals, work), printer)
 }
 
-/// For commands that only read the journal, or request a stop.
-fn reader(process: &Process) -> Holder {
-    Holder {
-        who: process.who.clone(),
-        session: String::new(),
+/// A holder without a session, for commands that only read the journal or request a stop.
+fn holder_without_session(process: &Process) -> LockHolder {
+    LockHolder {
+        user_at_host: process.who.clone(),
+        session_id: String::new(),
     }
 }

@@ -2,85 +2,96 @@
 
 use futures::future::join_all;
 
+use super::context::{SqlContext, SqlServer};
 use super::input::CheckedInput;
-use super::place::{SqlContext, SqlServer};
-use super::run::{Out, Running, find, unasked};
-use crate::cli::{self, Request};
-use crate::decide::sql::{ChosenRole, SqlEffect, any};
+use super::run::{ResultSink, StatementRunner, connect_failure, load_context};
+use crate::cli::{self, CommandLine};
+use crate::decide::sql::{ChosenRole, SqlEffect, ensure_has_members};
 use crate::failure::{Exit, Failure};
-use crate::model::sql::{Quoting, Statement};
+use crate::model::sql::{Quoting, SplitStatement};
 use crate::output::Printer;
-use crate::output::sql::Writer;
-use crate::output::sql::side::{ServerAnswers, SqlComparison};
-use crate::process::{Interrupts, Process, run_async};
+use crate::output::sql::SqlResultWriter;
+use crate::output::sql::side_by_side::{BufferedServerResults, SqlComparison};
+use crate::process::{Process, SignalListener, run_async};
 
 /// Runs the input on all servers, and shows the results side by side.
-pub fn statements(
-    request: &Request,
-    args: &cli::Sql,
+pub fn run_on_all_servers(
+    request: &CommandLine,
+    args: &cli::SqlArgs,
     input: &CheckedInput,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
     let work = async {
-        let mut interrupts = Interrupts::new(process.signals);
-        let place = find(request, args, process, &mut interrupts).await?;
-        any(&place.seen)?;
-        let ask = place.seen.members.iter().map(|(ordinal, member)| {
-            let pod = place.seen.pod_name(*ordinal);
-            let (place, interrupts) = (&place, Interrupts::new(process.signals));
+        let mut interrupts = SignalListener::new(process.signals);
+        let context = load_context(request, args, process, &mut interrupts).await?;
+        ensure_has_members(&context.snapshot)?;
+
+        let queries = context.snapshot.members.iter().map(|(ordinal, member)| {
+            let pod = context.snapshot.pod_name(*ordinal);
+            let context = &context;
+            let interrupts = SignalListener::new(process.signals);
             async move {
                 match member.server.known() {
-                    Ok(_) => one(request, args, input, place, pod, interrupts).await,
-                    Err(why) => ServerAnswers {
-                        failure: Some(unasked(&pod, why, &args.on)),
+                    Ok(_) => query_server(request, args, input, context, pod, interrupts).await,
+                    Err(why) => BufferedServerResults {
+                        failure: Some(connect_failure(&pod, why, &args.on)),
                         pod,
-                        answers: Vec::new(),
+                        statement_results: Vec::new(),
                     },
                 }
             }
         });
-        Ok(join_all(ask).await)
+        Ok(join_all(queries).await)
     };
-    // Split as most servers would: a server that reads quotes in another way shows a difference.
-    let asked: Result<Vec<Statement>, Failure> = input
+
+    // Split the input as most servers would. A server with other quoting rules shows up as a
+    // difference.
+    let statements: Result<Vec<SplitStatement>, Failure> = input
         .statements(Quoting::default())
-        .and_then(|statements| statements.map(|next| Ok(next?.shown)).collect());
-    match (run_async(false, work), asked) {
-        (Ok(answered), Ok(asked)) => printer.show(&SqlComparison::new(&asked, answered)),
-        (Err(failure), _) | (_, Err(failure)) => printer.fail(&failure),
+        .and_then(|stream| stream.map(|statement| Ok(statement?.displayed)).collect());
+
+    match (run_async(false, work), statements) {
+        (Ok(answers), Ok(statements)) => {
+            printer.print_result(&SqlComparison::new(&statements, answers))
+        }
+        (Err(failure), _) | (_, Err(failure)) => printer.print_failure(&failure),
     }
 }
 
-/// The results of one server. Ctrl-C stops each server separately.
-async fn one(
-    request: &Request,
-    args: &cli::Sql,
+/// Runs the input on one server and collects its results. Ctrl-C stops each server separately.
+async fn query_server(
+    request: &CommandLine,
+    args: &cli::SqlArgs,
     input: &CheckedInput,
-    place: &SqlContext,
+    context: &SqlContext,
     pod: String,
-    mut interrupts: Interrupts,
-) -> ServerAnswers {
-    let mut out = Out::held();
+    mut interrupts: SignalListener,
+) -> BufferedServerResults {
+    let mut output = ResultSink::buffering();
     let server = SqlServer {
-        pod: place.pod(pod.clone()),
+        pod: context.pod_ref(pod.clone()),
         role: ChosenRole::Named,
-        effect: SqlEffect::Reads,
+        effect: SqlEffect::ReadsOnly,
     };
-    let asking = async {
-        let mut running = Running::open(place, server, args, request.pod_timeout).await?;
-        let statements = input.statements(running.standing.quoting)?;
-        running.all(statements, &mut interrupts, &mut out).await
+
+    let run_statements = async {
+        let mut runner = StatementRunner::open(context, server, args, request.pod_timeout).await?;
+        let run_on_all_servers = input.statements(runner.session_status.quoting)?;
+        runner
+            .run_all(run_on_all_servers, &mut interrupts, &mut output)
+            .await
     };
-    let failure = asking.await.err();
-    let answers = if let Writer::Held(held) = out.writer {
-        held.answers
+    let failure = run_statements.await.err();
+
+    let statement_results = if let SqlResultWriter::Buffered(buffered) = output.writer {
+        buffered.statement_results
     } else {
         Vec::new()
     };
-    ServerAnswers {
+    BufferedServerResults {
         pod,
-        answers,
+        statement_results,
         failure,
     }
 }

@@ -9,58 +9,55 @@ use std::sync::{Arc, Mutex, PoisonError};
 use memchr::memmem;
 
 use crate::carry_out::backup::reader::{read_dump, read_dump_stream};
-use crate::decide::sql::{no_statement, refuse_writing};
-use crate::failure::{Failure, Kind};
+use crate::decide::sql::{ensure_only_reads, no_statement_failure};
+use crate::failure::{Failure, FailureKind};
 use crate::model::dump::{self, DumpError, DumpReader};
 use crate::model::sql::split::CLIENT_DELIMITER;
-use crate::model::sql::{Quoting, Statement, split};
+use crate::model::sql::{Quoting, SplitStatement, split_statements};
 
-use super::input::{InputStatement, Survey};
+use super::input::{InputStatement, InputSummary};
 
-/// A longer stream is kept in a temporary file.
-const MAX_IN_MEMORY: u64 = 8 << 20;
+/// Maximum size of a stream that is kept in memory. A longer one is copied to a temporary file.
+const MAX_BYTES_IN_MEMORY: u64 = 8 << 20;
 
 pub struct SqlFile {
     name: String,
-    content: Content,
+    content: SqlFileContent,
 }
 
-enum Content {
+enum SqlFileContent {
     Path(PathBuf),
     Memory(Arc<[u8]>),
-    /// It has no name, so that nothing remains however the program ends.
+    /// A temporary file without a name, so that nothing remains however the program ends.
     Temporary(Arc<Mutex<File>>),
 }
 
 impl SqlFile {
-    /// # Errors
-    /// It cannot be read.
+    /// Opens a file. Anything but a regular file is read to its end at once.
     pub fn open(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
-        let mut file = File::open(path).map_err(|error| unreadable(&name, &error))?;
+        let mut file = File::open(path).map_err(|error| unreadable_failure(&name, &error))?;
         if file.metadata().is_ok_and(|metadata| metadata.is_file()) {
             return Ok(Self {
                 name,
-                content: Content::Path(path.to_owned()),
+                content: SqlFileContent::Path(path.to_owned()),
             });
         }
-        Self::of_stream(name, &mut file)
+
+        Self::from_stream(name, &mut file)
     }
 
     /// Reads stdin or a pipe to its end.
-    ///
-    /// # Errors
-    /// It cannot be read or kept.
-    pub fn of_stream(name: String, stream: &mut dyn Read) -> Result<Self, Failure> {
+    pub fn from_stream(name: String, stream: &mut dyn Read) -> Result<Self, Failure> {
         let mut head = Vec::new();
         stream
-            .take(MAX_IN_MEMORY)
+            .take(MAX_BYTES_IN_MEMORY)
             .read_to_end(&mut head)
-            .map_err(|error| unreadable(&name, &error))?;
-        if (head.len() as u64) < MAX_IN_MEMORY {
+            .map_err(|error| unreadable_failure(&name, &error))?;
+        if (head.len() as u64) < MAX_BYTES_IN_MEMORY {
             return Ok(Self {
                 name,
-                content: Content::Memory(head.into()),
+                content: SqlFileContent::Memory(head.into()),
             });
         }
 
@@ -70,74 +67,82 @@ impl SqlFile {
         });
         let copy = copy.map_err(|error| {
             Failure::new(
-                Kind::Other,
+                FailureKind::Other,
                 format!("{name} cannot be copied to a temporary file: {error}"),
             )
             .hint("name the file with -f, or set TMPDIR to a folder with enough space")
         })?;
         Ok(Self {
             name,
-            content: Content::Temporary(Arc::new(Mutex::new(copy))),
+            content: SqlFileContent::Temporary(Arc::new(Mutex::new(copy))),
         })
     }
 
-    /// Checks every statement.
+    /// Checks every statement, and counts statements and bytes.
     ///
     /// # Errors
-    /// A refusal, or a mistake.
-    pub fn survey(&self, quoting: Quoting, write: bool) -> Result<Survey, Failure> {
-        let (mut reader, mut survey) = (self.reader(quoting)?, Survey::default());
+    /// If a statement is malformed or requires `--write`, or if there is none.
+    pub fn check_statements(
+        &self,
+        quoting: Quoting,
+        allow_write: bool,
+    ) -> Result<InputSummary, Failure> {
+        let mut reader = self.open_reader(quoting)?;
+        let mut summary = InputSummary::default();
         for statement in reader.by_ref() {
-            let statement = statement.map_err(|error| describe(&self.name, error))?;
-            survey.statements += 1;
-            survey.bytes += statement.text.len() as u64;
-            accept(statement, write)?;
+            let statement = statement.map_err(|error| dump_error_failure(&self.name, error))?;
+            summary.statement_count += 1;
+            summary.byte_count += statement.text.len() as u64;
+            check_statement(statement, allow_write)?;
         }
-        survey.is_cut = reader.is_cut();
-        if survey.statements == 0 {
-            return Err(no_statement());
+
+        summary.is_truncated_dump = reader.is_truncated();
+        if summary.statement_count == 0 {
+            return Err(no_statement_failure());
         }
-        Ok(survey)
+        Ok(summary)
     }
 
-    /// The statements, each checked again: the file may have changed.
-    ///
-    /// # Errors
-    /// It cannot be opened.
+    /// Iterates over the statements, and checks each one again, because the file may have changed.
     pub fn statements(
         &self,
         quoting: Quoting,
-        write: bool,
+        allow_write: bool,
     ) -> Result<impl Iterator<Item = Result<InputStatement, Failure>> + use<>, Failure> {
         let name = self.name.clone();
-        let reader = self.reader(quoting)?;
+        let reader = self.open_reader(quoting)?;
         Ok(reader.map(move |statement| {
-            accept(statement.map_err(|error| describe(&name, error))?, write)
+            check_statement(
+                statement.map_err(|error| dump_error_failure(&name, error))?,
+                allow_write,
+            )
         }))
     }
 
-    fn reader(&self, quoting: Quoting) -> Result<DumpReader, Failure> {
+    fn open_reader(&self, quoting: Quoting) -> Result<DumpReader, Failure> {
         let reader = match &self.content {
-            Content::Path(path) => read_dump(path),
-            Content::Memory(bytes) => read_dump_stream(Box::new(Cursor::new(Arc::clone(bytes)))),
-            Content::Temporary(file) => read_dump_stream(Box::new(SharedFile {
+            SqlFileContent::Path(path) => read_dump(path),
+            SqlFileContent::Memory(bytes) => {
+                read_dump_stream(Box::new(Cursor::new(Arc::clone(bytes))))
+            }
+            SqlFileContent::Temporary(file) => read_dump_stream(Box::new(SharedFileReader {
                 file: Arc::clone(file),
                 offset: 0,
             })),
         };
-        let reader = reader.map_err(|error| describe(&self.name, error))?;
+        let reader = reader.map_err(|error| dump_error_failure(&self.name, error))?;
         // Users cut single tables out of dumps.
-        Ok(reader.with_quoting(quoting).accepting_cut())
+        Ok(reader.with_quoting(quoting).accepting_truncation())
     }
 }
 
-/// One of several readers of a file.
-struct SharedFile {
+/// A reader with its own offset in a file that several readers share.
+struct SharedFileReader {
     file: Arc<Mutex<File>>,
     offset: u64,
 }
 
-impl Read for SharedFile {
+impl Read for SharedFileReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         file.seek(io::SeekFrom::Start(self.offset))?;
@@ -147,65 +152,78 @@ impl Read for SharedFile {
     }
 }
 
-fn accept(statement: dump::Statement, write: bool) -> Result<InputStatement, Failure> {
-    let dump::Statement {
+fn check_statement(
+    parsed: dump::DumpStatement,
+    allow_write: bool,
+) -> Result<InputStatement, Failure> {
+    let dump::DumpStatement {
         mut text,
         location,
         quoting,
         is_vertical,
         ..
-    } = statement;
-    let mistake = |what: &str| Failure::new(Kind::Usage, format!("{location}: {what}"));
+    } = parsed;
+    let usage_error = |what: &str| Failure::new(FailureKind::Usage, format!("{location}: {what}"));
     if memmem::find(&text, CLIENT_DELIMITER.as_bytes()).is_some() {
-        return Err(mistake(&format!(
+        return Err(usage_error(&format!(
             "{CLIENT_DELIMITER} cannot be part of a statement"
         )));
     }
 
     text.truncate(text.trim_ascii_end().len());
-    let (text, raw) = match String::from_utf8(text) {
+    let (text, non_utf8_bytes) = match String::from_utf8(text) {
         Ok(text) => (text, None),
         Err(error) => (
             String::from_utf8_lossy(error.as_bytes()).into_owned(),
             Some(error.into_bytes()),
         ),
     };
-    let shown = Statement {
+    let statement = SplitStatement {
         text,
         line: location.line as usize,
-        vertical: is_vertical,
+        is_vertical,
     };
-    if !write {
-        // Dumps may change the character set with `\C`, and then the server would read other quotes.
-        split(&shown.text, quoting, ";").map_err(|problem| mistake(&problem.what))?;
-        refuse_writing(&shown, quoting)?;
+
+    if !allow_write {
+        // Dumps may change the character set with `\C`, and then the server would read other
+        // quotes.
+        split_statements(&statement.text, quoting, ";")
+            .map_err(|problem| usage_error(&problem.message))?;
+        ensure_only_reads(&statement, quoting)?;
     }
+
     Ok(InputStatement {
-        shown,
-        raw,
+        displayed: statement,
+        non_utf8_bytes,
         quoting,
-        file: location.file,
+        source_file: location.file,
     })
 }
 
-fn describe(name: &str, error: DumpError) -> Failure {
+fn dump_error_failure(name: &str, error: DumpError) -> Failure {
     let message = match error {
-        DumpError::Unclosed(at) => {
-            format!("{at}: a quote or a comment that begins here or later does not end")
+        DumpError::Unclosed(location) => {
+            format!("{location}: a quote or a comment that begins here or later does not end")
         }
-        DumpError::ClientCommand { at, command } => {
+        DumpError::ClientCommand {
+            at: location,
+            command,
+        } => {
             format!(
-                "{at}: {command} is a command of the mariadb client; only \\g and \\G are understood here"
+                "{location}: {command} is a command of the mariadb client; only \\g and \\G are understood here"
             )
         }
-        DumpError::Delimiter(at) => {
-            format!("{at}: DELIMITER requires one word without backslashes, such as //")
+        DumpError::InvalidDelimiter(location) => {
+            format!("{location}: DELIMITER requires one word without backslashes, such as //")
         }
-        error => return unreadable(name, &error),
+        error => return unreadable_failure(name, &error),
     };
-    Failure::new(Kind::Usage, message)
+    Failure::new(FailureKind::Usage, message)
 }
 
-fn unreadable(name: &str, error: &dyn Display) -> Failure {
-    Failure::new(Kind::Usage, format!("{name} cannot be read: {error}"))
+fn unreadable_failure(name: &str, error: &dyn Display) -> Failure {
+    Failure::new(
+        FailureKind::Usage,
+        format!("{name} cannot be read: {error}"),
+    )
 }

@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use crate::cli;
-use crate::decide::sql::{SqlEffect, guarded};
+use crate::decide::sql::{SqlEffect, split_and_check};
 use crate::failure::Failure;
-use crate::model::dump::Location;
-use crate::model::sql::{Quoting, Statement, only_configures};
+use crate::model::dump::DumpLocation;
+use crate::model::sql::{Quoting, SplitStatement, is_server_local};
 use crate::process::Process;
 
 use super::file::SqlFile;
 
-/// An input with more statements or bytes than this is large.
-const SMALL_STATEMENTS: u64 = 100;
-const SMALL_BYTES: u64 = 1 << 20;
+/// An input with more statements than this counts as large.
+const LARGE_INPUT_STATEMENTS: u64 = 100;
+/// An input with more bytes than this counts as large.
+const LARGE_INPUT_BYTES: u64 = 1 << 20;
 
-pub enum Input {
+pub enum SqlInput {
     /// The texts of `-e`; each begins at its own line 1.
     Arguments(Vec<String>),
     File(SqlFile),
@@ -23,25 +24,27 @@ pub enum Input {
 
 /// A statement of the input.
 pub struct InputStatement {
-    /// Bytes that are not UTF-8 are replaced in its text.
-    pub shown: Statement,
-    /// The text, if it is not UTF-8.
-    pub raw: Option<Vec<u8>>,
+    /// The statement as it is displayed: bytes that are not UTF-8 are replaced.
+    pub displayed: SplitStatement,
+    /// The original bytes, if they are not valid UTF-8.
+    pub non_utf8_bytes: Option<Vec<u8>>,
     pub quoting: Quoting,
-    /// The file of a `source` command that contains it.
-    pub file: Option<Arc<str>>,
+    /// The file that contains the statement, if it was included by a `source` command.
+    pub source_file: Option<Arc<str>>,
 }
 
 impl InputStatement {
-    /// What the server gets.
+    /// The bytes that are sent to the server.
     pub fn bytes(&self) -> &[u8] {
-        self.raw.as_deref().unwrap_or(self.shown.text.as_bytes())
+        self.non_utf8_bytes
+            .as_deref()
+            .unwrap_or(self.displayed.text.as_bytes())
     }
 
-    pub fn location(&self) -> Location {
-        Location {
-            file: self.file.clone(),
-            line: self.shown.line as u64,
+    pub fn location(&self) -> DumpLocation {
+        DumpLocation {
+            file: self.source_file.clone(),
+            line: self.displayed.line as u64,
         }
     }
 }
@@ -49,12 +52,12 @@ impl InputStatement {
 type StatementStream = Box<dyn Iterator<Item = Result<InputStatement, Failure>>>;
 
 /// The statements of a checked input, of which only the current one is in memory.
-pub struct Statements {
+pub struct InputStatements {
     stream: StatementStream,
     pub has_several: bool,
 }
 
-impl Iterator for Statements {
+impl Iterator for InputStatements {
     type Item = Result<InputStatement, Failure>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -62,21 +65,19 @@ impl Iterator for Statements {
     }
 }
 
-/// What a reading of the whole input has found.
+/// The size and completeness of an input, found by reading all of it.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Survey {
-    pub statements: u64,
-    pub bytes: u64,
-    /// It contains output of mariadb-dump without its end.
-    pub is_cut: bool,
+pub struct InputSummary {
+    pub statement_count: u64,
+    pub byte_count: u64,
+    /// Whether the input contains output of mariadb-dump that lacks its end.
+    pub is_truncated_dump: bool,
 }
 
-impl Input {
-    /// From `-e`, `-f` or stdin; `None`: statements come from a prompt.
-    ///
-    /// # Errors
-    /// A file cannot be read.
-    pub fn take(args: &cli::Sql, process: &mut Process) -> Result<Option<Self>, Failure> {
+impl SqlInput {
+    /// Takes the input from `-e`, `-f` or stdin. Returns `None` if statements are to be typed at a
+    /// prompt.
+    pub fn from_args(args: &cli::SqlArgs, process: &mut Process) -> Result<Option<Self>, Failure> {
         if !args.execute.is_empty() {
             return Ok(Some(Self::Arguments(args.execute.clone())));
         }
@@ -87,111 +88,125 @@ impl Input {
 
         let file = match args.file.as_deref().filter(|file| file.as_os_str() != "-") {
             Some(path) => SqlFile::open(path)?,
-            None => SqlFile::of_stream("stdin".to_owned(), &mut process.stdin)?,
+            None => SqlFile::from_stream("stdin".to_owned(), &mut process.stdin)?,
         };
         Ok(Some(Self::File(file)))
     }
 
-    /// Checks the statements before any server is queried. They may still be refused later: how the
-    /// server reads quotes is not known yet.
+    /// Checks the statements before any server is queried. They may still be refused later, because
+    /// the quoting rules of the server are not known yet.
     ///
     /// # Errors
-    /// A refusal, or a mistake.
-    pub fn check(self, write: bool) -> Result<CheckedInput, Failure> {
-        let mut surveys = Quoting::ALL
+    /// If the input is malformed or requires `--write` under all quoting rules.
+    pub fn check(self, allow_write: bool) -> Result<CheckedInput, Failure> {
+        let mut attempts = Quoting::ALL
             .into_iter()
-            .map(|quoting| Ok((quoting, self.survey(quoting, write)?)));
-        let usual = surveys.next().expect("the default is the first");
-        let (quoting, survey) =
-            usual.or_else(|failure: Failure| surveys.flatten().next().ok_or(failure))?;
+            .map(|quoting| Ok((quoting, self.check_statements(quoting, allow_write)?)));
+        let default_attempt = attempts.next().expect("the default is the first");
+        let (quoting, summary) =
+            default_attempt.or_else(|failure: Failure| attempts.flatten().next().ok_or(failure))?;
+
         Ok(CheckedInput {
             input: self,
-            write,
+            allow_write,
             quoting,
-            survey,
+            summary,
         })
     }
 
-    fn survey(&self, quoting: Quoting, write: bool) -> Result<Survey, Failure> {
+    fn check_statements(
+        &self,
+        quoting: Quoting,
+        allow_write: bool,
+    ) -> Result<InputSummary, Failure> {
         match self {
             Self::Arguments(texts) => {
-                let statements = guarded(texts, quoting, write)?.len() as u64;
-                Ok(Survey {
-                    statements,
-                    ..Survey::default()
+                let statement_count = split_and_check(texts, quoting, allow_write)?.len() as u64;
+                Ok(InputSummary {
+                    statement_count,
+                    ..InputSummary::default()
                 })
             }
-            Self::File(file) => file.survey(quoting, write),
+            Self::File(file) => file.check_statements(quoting, allow_write),
         }
     }
 
-    fn stream(&self, quoting: Quoting, write: bool) -> Result<StatementStream, Failure> {
+    fn statement_stream(
+        &self,
+        quoting: Quoting,
+        allow_write: bool,
+    ) -> Result<StatementStream, Failure> {
         match self {
             Self::Arguments(texts) => {
-                let statements = guarded(texts, quoting, write)?.into_iter();
-                Ok(Box::new(statements.map(move |shown| {
+                let statements = split_and_check(texts, quoting, allow_write)?.into_iter();
+                Ok(Box::new(statements.map(move |displayed| {
                     Ok(InputStatement {
-                        shown,
-                        raw: None,
+                        displayed,
+                        non_utf8_bytes: None,
                         quoting,
-                        file: None,
+                        source_file: None,
                     })
                 })))
             }
-            Self::File(file) => Ok(Box::new(file.statements(quoting, write)?)),
+            Self::File(file) => Ok(Box::new(file.statements(quoting, allow_write)?)),
         }
     }
 }
 
 /// An input that a server with `quoting` accepts.
 pub struct CheckedInput {
-    input: Input,
-    write: bool,
+    input: SqlInput,
+    allow_write: bool,
     quoting: Quoting,
-    survey: Survey,
+    summary: InputSummary,
 }
 
 impl CheckedInput {
-    /// Whether a wait for the network after each statement would matter.
+    /// Whether the input is so large that a network round trip after each statement would matter.
     pub const fn is_large(&self) -> bool {
-        matches!(self.input, Input::File(_))
-            && (self.survey.statements > SMALL_STATEMENTS || self.survey.bytes > SMALL_BYTES)
+        matches!(self.input, SqlInput::File(_))
+            && (self.summary.statement_count > LARGE_INPUT_STATEMENTS
+                || self.summary.byte_count > LARGE_INPUT_BYTES)
     }
 
-    pub const fn is_cut(&self) -> bool {
-        self.survey.is_cut
+    pub const fn is_truncated_dump(&self) -> bool {
+        self.summary.is_truncated_dump
     }
 
-    /// What the statements do to a server, however it reads quotes.
+    /// What the statements may change on a server, whatever its quoting rules are.
     pub fn effect(&self) -> SqlEffect {
-        let is_local = |next: Result<InputStatement, Failure>| {
-            next.is_ok_and(|statement| only_configures(&statement.shown.text, statement.quoting))
+        let only_configures_server = |item: Result<InputStatement, Failure>| {
+            item.is_ok_and(|statement| {
+                is_server_local(&statement.displayed.text, statement.quoting)
+            })
         };
-        let all_are_local = |quoting| {
+        let all_only_configure = |quoting| {
             self.input
-                .stream(quoting, self.write)
-                .is_ok_and(|mut all| all.all(is_local))
+                .statement_stream(quoting, self.allow_write)
+                .is_ok_and(|mut statements| statements.all(only_configures_server))
         };
-        match self.write {
-            false => SqlEffect::Reads,
-            true if Quoting::ALL.into_iter().all(all_are_local) => SqlEffect::Server,
-            true => SqlEffect::Data,
+
+        match self.allow_write {
+            false => SqlEffect::ReadsOnly,
+            true if Quoting::ALL.into_iter().all(all_only_configure) => SqlEffect::ChangesServer,
+            true => SqlEffect::ChangesData,
         }
     }
 
-    /// The statements as a server with this mode reads them.
+    /// The statements as a server with these quoting rules reads them.
     ///
     /// # Errors
-    /// A refusal, or a mistake.
-    pub fn statements(&self, quoting: Quoting) -> Result<Statements, Failure> {
-        let survey = if quoting == self.quoting {
-            self.survey
+    /// If, under these rules, the input is malformed or requires `--write`.
+    pub fn statements(&self, quoting: Quoting) -> Result<InputStatements, Failure> {
+        let summary = if quoting == self.quoting {
+            self.summary
         } else {
-            self.input.survey(quoting, self.write)?
+            self.input.check_statements(quoting, self.allow_write)?
         };
-        Ok(Statements {
-            stream: self.input.stream(quoting, self.write)?,
-            has_several: survey.statements > 1,
+
+        Ok(InputStatements {
+            stream: self.input.statement_stream(quoting, self.allow_write)?,
+            has_several: summary.statement_count > 1,
         })
     }
 }

@@ -1,51 +1,53 @@
-//! `sql`.
+//! The `sql` command: runs statements on one server or on all, or opens a SQL shell.
 
 mod all;
+mod context;
 mod file;
 mod input;
-mod place;
 mod run;
 mod shell;
 
-use crate::cli::global::Format;
-use crate::cli::{self, Request};
-use crate::decide::sql::{On, may_write};
-use crate::failure::{Exit, Failure, Kind};
+use crate::cli::global::OutputFormat;
+use crate::cli::{self, CommandLine};
+use crate::decide::sql::{ServerSelector, ensure_write_allowed};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::output::Printer;
 use crate::process::Process;
 
-use self::input::Input;
+use self::input::SqlInput;
 
-/// Runs statements, or a shell.
+/// Runs the given statements, or opens a SQL shell if there are none.
 pub fn run(
-    request: &Request,
-    args: &cli::Sql,
+    request: &CommandLine,
+    args: &cli::SqlArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    if request.output.format == Format::Name {
-        return printer.fail(
-            &Failure::new(Kind::Usage, "sql has no -o name")
+    if request.output.format == OutputFormat::Name {
+        return printer.print_failure(
+            &Failure::new(FailureKind::Usage, "sql has no -o name")
                 .hint("table, wide, json, yaml or jsonl"),
         );
     }
-    let checked = if args.write {
-        may_write(&args.on)
+
+    let write_check = if args.write {
+        ensure_write_allowed(&args.on)
     } else {
         Ok(())
     };
-    let input = checked
-        .and_then(|()| Input::take(args, process))
+    let input = write_check
+        .and_then(|()| SqlInput::from_args(args, process))
         .and_then(|input| match input {
             Some(input) => input.check(args.write).map(Some),
-            None => shell::may_open(request, args).map(|()| None),
+            None => shell::validate_shell_args(request, args).map(|()| None),
         });
+
     match input {
-        Ok(Some(input)) if args.on == On::All => {
-            all::statements(request, args, &input, process, printer)
+        Ok(Some(input)) if args.on == ServerSelector::All => {
+            all::run_on_all_servers(request, args, &input, process, printer)
         }
-        Ok(Some(input)) => run::statements(request, args, &input, process, printer),
-        Ok(None) => shell::open(request, args, process, printer),
-        Err(failure) => printer.fail(&failure),
+        Ok(Some(input)) => run::run_on_one_server(request, args, &input, process, printer),
+        Ok(None) => shell::run_shell(request, args, process, printer),
+        Err(failure) => printer.print_failure(&failure),
     }
 }

@@ -1,163 +1,175 @@
-//! Statements one after the other, on one server.
+//! Runs statements one after the other on one server.
 
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use super::input::{CheckedInput, InputStatement, Statements};
-use super::place::{SqlContext, SqlServer};
+use super::context::{SqlContext, SqlServer};
+use super::input::{CheckedInput, InputStatement, InputStatements};
 use crate::api::sql::client::{
-    Done, Session, SessionStatus, StatementOutput, kill_connection, kill_query,
+    ClientSession, SessionStatus, StatementOutcome, StatementOutput, kill_connection, kill_query,
 };
-use crate::cli::{self, Request};
-use crate::decide::sql::{ChosenRole, On, SqlEffect};
-use crate::failure::{Exit, Failure, Kind};
+use crate::cli::{self, CommandLine};
+use crate::decide::sql::{ChosenRole, ServerSelector, SqlEffect};
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
-use crate::model::sql::Statement;
+use crate::model::sql::SplitStatement;
 use crate::output::Printer;
-use crate::output::progress::during;
-use crate::output::sql::held::BufferedResults;
-use crate::output::sql::{Page, Writer};
-use crate::process::{Interrupts, Process, run_async};
+use crate::output::progress::with_spinner;
+use crate::output::sql::buffered::BufferedResults;
+use crate::output::sql::{SqlOutputBuffer, SqlResultWriter};
+use crate::process::{Process, SignalListener, run_async};
 
-/// Rows that are held back for their table are shown after this long without another one.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Output is written in pieces of about this size.
-const PIECE: usize = 32 << 10;
-/// A statement that is killed is gone in milliseconds, unless the server hangs.
-const KILL: Duration = Duration::from_secs(10);
-/// So much of a large input is sent ahead of the statement that runs.
-const AHEAD_BYTES: usize = 8 << 20;
-const AHEAD_STATEMENTS: usize = 4096;
+/// Rows that are buffered for their table are printed when no further row arrives for this long.
+const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
+/// Output is written in chunks of about this many bytes.
+const OUTPUT_CHUNK_BYTES: usize = 32 << 10;
+/// Timeout for killing a statement, which takes milliseconds unless the server hangs.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many bytes of a large input are sent ahead of the running statement.
+const MAX_PIPELINED_BYTES: usize = 8 << 20;
+const MAX_PIPELINED_STATEMENTS: usize = 4096;
 
 /// Runs all statements of the input; stops at the first that fails.
-pub fn statements(
-    request: &Request,
-    args: &cli::Sql,
+pub fn run_on_one_server(
+    request: &CommandLine,
+    args: &cli::SqlArgs,
     input: &CheckedInput,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let printing = &mut *printer;
+    let task_printer = &mut *printer;
     let work = async {
-        let mut interrupts = Interrupts::new(process.signals);
-        let place = find(request, args, process, &mut interrupts).await?;
-        let server = place.server(args, input.effect())?;
-        note(&server, printing);
-        if input.is_cut() {
-            printing.remark("the dump is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not");
+        let mut interrupts = SignalListener::new(process.signals);
+        let context = load_context(request, args, process, &mut interrupts).await?;
+        let server = context.choose_server(args, input.effect())?;
+        print_chosen_server(&server, task_printer);
+        if input.is_truncated_dump() {
+            task_printer.print_remark("the dump is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not");
         }
-        let mut running =
-            Running::connect(&place, server, args, input.is_large(), request.pod_timeout).await?;
-        let statements = input.statements(running.standing.quoting)?;
-        let mut out = Out::to(printing, &running.server.pod.name);
-        let ended = running.all(statements, &mut interrupts, &mut out).await;
-        let failure = ended.as_ref().err();
-        out.writer.finish(failure, &mut out.page);
-        let written = out.put();
-        Ok(match (failure, written) {
-            (Some(failure), _) => printing.tell(failure),
-            (None, Err(problem)) if problem.kind() != io::ErrorKind::BrokenPipe => {
-                printing.tell(&unwritable(&problem))
+
+        let mut runner = StatementRunner::connect(
+            &context,
+            server,
+            args,
+            input.is_large(),
+            request.pod_timeout,
+        )
+        .await?;
+        let statements = input.statements(runner.session_status.quoting)?;
+        let mut output = ResultSink::printing_to(task_printer, &runner.server.pod.name);
+        let result = runner
+            .run_all(statements, &mut interrupts, &mut output)
+            .await;
+
+        let failure = result.as_ref().err();
+        output.writer.finish(failure, &mut output.page);
+        let flush_result = output.flush();
+        Ok(match (failure, flush_result) {
+            (Some(failure), _) => task_printer.fail_on_stderr(failure),
+            (None, Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
+                task_printer.fail_on_stderr(&output_failure(&error))
             }
             (None, _) => Exit::Ok,
         })
     };
+
     match run_async(false, work) {
         Ok(exit) => exit,
-        Err(failure) => printer.fail(&failure),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
-/// Checks the cluster. An interrupt ends this: no statement has run yet.
-pub async fn find(
-    request: &Request,
-    args: &cli::Sql,
+/// Reads the cluster, unless an interrupt arrives first. No statement has run at this point.
+pub async fn load_context(
+    request: &CommandLine,
+    args: &cli::SqlArgs,
     process: &Process,
-    interrupts: &mut Interrupts,
+    interrupts: &mut SignalListener,
 ) -> Result<SqlContext, Failure> {
-    let finding = during(
+    let loading = with_spinner(
         process.terminal,
         "reading the cluster",
-        SqlContext::find(request, args, process),
+        SqlContext::load(request, args, process),
     );
     tokio::select! {
         biased;
-        found = finding => found,
-        signal = interrupts.next() => Err(Failure::new(Kind::Interrupted, format!("interrupted by {signal}; no statement was run"))),
+        context = loading => context,
+        signal = interrupts.next_signal() => Err(Failure::new(FailureKind::Interrupted, format!("interrupted by {signal}; no statement was run"))),
     }
 }
 
 /// Prints which server was chosen, if it could have been another one.
-pub fn note(server: &SqlServer, printer: &mut Printer) {
+pub fn print_chosen_server(server: &SqlServer, printer: &mut Printer) {
     if matches!(
         server.role,
         ChosenRole::Synced | ChosenRole::Replica | ChosenRole::Primary
     ) {
-        printer.remark(&format!("on {}, {}", server.pod.name, server.role));
+        printer.print_remark(&format!("on {}, {}", server.pod.name, server.role));
     }
 }
 
 /// A session on one server, and what it takes to stop its statements.
-pub struct Running<'a> {
-    place: &'a SqlContext,
+pub struct StatementRunner<'a> {
+    context: &'a SqlContext,
     pub server: SqlServer,
-    session: Session,
-    pub standing: SessionStatus,
+    session: ClientSession,
+    pub session_status: SessionStatus,
     /// How many statements that were sent ahead have ended before a kill took effect.
     ended_before_kill: usize,
 }
 
-/// Where the results go.
-pub struct Out<'p> {
-    pub writer: Writer,
-    page: Page,
-    /// `None`: they are kept.
+/// The destination of statement results: the terminal, or a buffer.
+pub struct ResultSink<'p> {
+    pub writer: SqlResultWriter,
+    page: SqlOutputBuffer,
+    /// `None` if the results are buffered instead of printed.
     printer: Option<&'p mut Printer>,
 }
 
-impl<'p> Out<'p> {
-    /// Written as they come.
-    pub fn to(printer: &'p mut Printer, pod: &str) -> Self {
+impl<'p> ResultSink<'p> {
+    /// A sink that prints results as they arrive.
+    pub fn printing_to(printer: &'p mut Printer, pod: &str) -> Self {
         Self {
             writer: printer.sql_writer(pod),
-            page: Page::default(),
+            page: SqlOutputBuffer::default(),
             printer: Some(printer),
         }
     }
 
-    /// Kept, to be compared.
-    pub fn held() -> Self {
+    /// A sink that buffers the results, so that they can be compared.
+    pub fn buffering() -> Self {
         Self {
-            writer: Writer::Held(BufferedResults::default()),
-            page: Page::default(),
+            writer: SqlResultWriter::Buffered(BufferedResults::default()),
+            page: SqlOutputBuffer::default(),
             printer: None,
         }
     }
 
-    fn put(&mut self) -> io::Result<()> {
+    fn flush(&mut self) -> io::Result<()> {
         self.printer
             .as_mut()
-            .map_or(Ok(()), |printer| printer.put(&mut self.page))
+            .map_or(Ok(()), |printer| printer.flush_sql_output(&mut self.page))
     }
 
-    fn take(&mut self, told: StatementOutput) -> Option<Done> {
-        let (writer, page) = (&mut self.writer, &mut self.page);
-        match told {
-            StatementOutput::Columns(columns) => writer.columns(columns, page),
-            StatementOutput::Row(row) => writer.row(row, page),
-            StatementOutput::EndOfSet => writer.end_of_set(page),
+    fn write_output(&mut self, received: StatementOutput) -> Option<StatementOutcome> {
+        let writer = &mut self.writer;
+        let page = &mut self.page;
+        match received {
+            StatementOutput::Columns(columns) => writer.set_columns(columns, page),
+            StatementOutput::Row(row) => writer.push_row(row, page),
+            StatementOutput::EndOfSet => writer.end_result_set(page),
             StatementOutput::Done(done) => {
-                writer.done(&done, page);
+                writer.end_statement(&done, page);
                 return Some(done);
             }
         }
         None
     }
 
-    fn too_much(&self) -> Option<String> {
-        if let Writer::Held(held) = &self.writer {
-            held.too_much()
+    fn exceeded_limit(&self) -> Option<String> {
+        if let SqlResultWriter::Buffered(buffered) = &self.writer {
+            buffered.size_limit_error()
         } else {
             None
         }
@@ -166,76 +178,79 @@ impl<'p> Out<'p> {
 
 /// How a statement ended.
 pub enum StatementEnd {
-    Done(Done),
-    /// stdout has no reader any more; the statement was stopped.
-    NoReader,
+    Done(StatementOutcome),
+    /// The reader of stdout is gone, so the statement was stopped.
+    StdoutClosed,
 }
 
-impl<'a> Running<'a> {
-    /// Connects to the server. If data may change it must still be writable.
+impl<'a> StatementRunner<'a> {
+    /// Connects to the server, which must still be writable if the statements may change data.
     ///
     /// # Errors
-    /// The server cannot be queried, or is not writable any more.
+    /// If the server cannot be queried, or is no longer writable.
     pub async fn open(
-        place: &'a SqlContext,
+        context: &'a SqlContext,
         server: SqlServer,
-        args: &cli::Sql,
-        limit: Duration,
+        args: &cli::SqlArgs,
+        timeout: Duration,
     ) -> Result<Self, Failure> {
-        Self::connect(place, server, args, false, limit).await
+        Self::connect(context, server, args, false, timeout).await
     }
 
-    /// `is_pipelined`: statements are sent before earlier ones have ended.
+    /// Opens a session. With `is_pipelined`, statements are sent before earlier ones have ended.
     async fn connect(
-        place: &'a SqlContext,
+        context: &'a SqlContext,
         server: SqlServer,
-        args: &cli::Sql,
+        args: &cli::SqlArgs,
         is_pipelined: bool,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Self, Failure> {
-        let (api, login) = (&place.api, &place.login);
+        let api = &context.api;
+        let login = &context.login;
         let opened = if is_pipelined {
-            Session::open_pipelined(api, &server.pod, login, !args.write, limit).await
+            ClientSession::open_pipelined(api, &server.pod, login, !args.write, timeout).await
         } else {
-            Session::open(api, &server.pod, login, !args.write, limit).await
+            ClientSession::open(api, &server.pod, login, !args.write, timeout).await
         };
-        let (session, standing) =
-            opened.map_err(|why| unasked(&server.pod.name, &why, &args.on))?;
-        if server.effect == SqlEffect::Data && standing.read_only {
+        let (session, session_status) =
+            opened.map_err(|why| connect_failure(&server.pod.name, &why, &args.on))?;
+
+        if server.effect == SqlEffect::ChangesData && session_status.is_server_read_only {
             return Err(Failure::new(
-                Kind::Refused,
+                FailureKind::Refused,
                 format!("{} became read-only after it was checked", server.pod.name),
             ));
         }
+
         Ok(Self {
-            place,
+            context,
             server,
             session,
-            standing,
+            session_status,
             ended_before_kill: 0,
         })
     }
 
     /// Runs statements up to the first that fails, or until stdout is closed.
-    ///
-    /// # Errors
-    /// Why it ended before the last one.
-    pub async fn all(
+    pub async fn run_all(
         &mut self,
-        mut statements: Statements,
-        interrupts: &mut Interrupts,
-        out: &mut Out<'_>,
+        mut statements: InputStatements,
+        interrupts: &mut SignalListener,
+        output: &mut ResultSink<'_>,
     ) -> Result<(), Failure> {
-        let mut sent = VecDeque::new();
+        let mut in_flight = VecDeque::new();
         loop {
-            self.send_ahead(&mut statements, &mut sent)?;
-            let Some(statement) = sent.pop_front() else {
+            self.send_ahead(&mut statements, &mut in_flight)?;
+            let Some(statement) = in_flight.pop_front() else {
                 break;
             };
-            let end = self.await_end(&statement.shown, interrupts, out).await;
+
+            let end = self
+                .receive_results(&statement.displayed, interrupts, output)
+                .await;
             let end = end.map_err(|failure| {
                 if self.session.is_pipelined() {
-                    failure.and(&format!(
+                    failure.with_detail(&format!(
                         "all statements before {} have run",
                         statement.location()
                     ))
@@ -243,117 +258,130 @@ impl<'a> Running<'a> {
                     failure
                 }
             });
+
             match end? {
-                StatementEnd::Done(Done { error: None, .. }) => {}
-                StatementEnd::Done(Done {
+                StatementEnd::Done(StatementOutcome { error: None, .. }) => {}
+                StatementEnd::Done(StatementOutcome {
                     error: Some(error), ..
                 }) => {
-                    let place = if statements.has_several {
+                    let location_suffix = if statements.has_several {
                         format!(" (statement in {})", statement.location())
                     } else {
                         String::new()
                     };
                     return Err(Failure::new(
-                        Kind::Other,
-                        format!("{} reports {error}{place}", self.server.pod.name),
+                        FailureKind::Other,
+                        format!("{} reports {error}{location_suffix}", self.server.pod.name),
                     ));
                 }
-                StatementEnd::NoReader => {
-                    let is_last = sent.is_empty() && statements.next().is_none();
-                    if is_last || self.server.effect == SqlEffect::Reads {
+                StatementEnd::StdoutClosed => {
+                    let is_last = in_flight.is_empty() && statements.next().is_none();
+                    if is_last || self.server.effect == SqlEffect::ReadsOnly {
                         return Ok(());
                     }
                     let message = format!(
                         "the output was closed, so the statements from {} on may not have run",
                         statement.location()
                     );
-                    return Err(Failure::new(Kind::Other, message)
+                    return Err(Failure::new(FailureKind::Other, message)
                         .hint("check their effect, and send the output to a file"));
                 }
             }
         }
-        self.session.end();
+
+        self.session.close();
         Ok(())
     }
 
-    /// Sends the next statement or, in a pipelined session, as many as may be on their way.
+    /// Sends the next statement or, in a pipelined session, as many as may be in flight.
     fn send_ahead(
         &mut self,
-        statements: &mut Statements,
-        sent: &mut VecDeque<InputStatement>,
+        statements: &mut InputStatements,
+        in_flight: &mut VecDeque<InputStatement>,
     ) -> Result<(), Failure> {
-        let most = if self.session.is_pipelined() {
-            AHEAD_STATEMENTS
+        let max_in_flight = if self.session.is_pipelined() {
+            MAX_PIPELINED_STATEMENTS
         } else {
             1
         };
+
         // Small statements are sent in batches.
-        if sent.len() > most / 2 {
+        if in_flight.len() > max_in_flight / 2 {
             return Ok(());
         }
-        let mut bytes: usize = sent.iter().map(|statement| statement.bytes().len()).sum();
-        while sent.len() < most && bytes < AHEAD_BYTES {
+
+        let mut bytes: usize = in_flight
+            .iter()
+            .map(|statement| statement.bytes().len())
+            .sum();
+        while in_flight.len() < max_in_flight && bytes < MAX_PIPELINED_BYTES {
             let Some(statement) = statements.next().transpose()? else {
                 break;
             };
             if self.session.is_pipelined() {
                 self.session.enqueue(statement.bytes(), statement.quoting);
             } else {
-                self.session.run(statement.bytes(), self.standing.quoting);
+                self.session
+                    .start_statement(statement.bytes(), self.session_status.quoting);
             }
             bytes += statement.bytes().len();
-            sent.push_back(statement);
+            in_flight.push_back(statement);
         }
         Ok(())
     }
 
-    /// Runs one statement; its results go to `out`.
+    /// Runs one statement, and writes its results to `output`.
     ///
     /// # Errors
-    /// It was interrupted, the session was lost, or there is more than can be kept.
-    pub async fn one(
+    /// If it is interrupted, the session is lost, or the results are too large to buffer.
+    pub async fn run_one(
         &mut self,
-        statement: &Statement,
-        interrupts: &mut Interrupts,
-        out: &mut Out<'_>,
+        statement: &SplitStatement,
+        interrupts: &mut SignalListener,
+        output: &mut ResultSink<'_>,
     ) -> Result<StatementEnd, Failure> {
-        self.session.run(&statement.text, self.standing.quoting);
-        self.await_end(statement, interrupts, out).await
+        self.session
+            .start_statement(&statement.text, self.session_status.quoting);
+        self.receive_results(statement, interrupts, output).await
     }
 
-    /// Passes on the results of the oldest statement that was sent.
-    async fn await_end(
+    /// Writes the results of the oldest statement in flight to `output`, until that statement ends.
+    async fn receive_results(
         &mut self,
-        statement: &Statement,
-        interrupts: &mut Interrupts,
-        out: &mut Out<'_>,
+        statement: &SplitStatement,
+        interrupts: &mut SignalListener,
+        output: &mut ResultSink<'_>,
     ) -> Result<StatementEnd, Failure> {
-        out.writer.statement(statement, &mut out.page);
+        output.writer.begin_statement(statement, &mut output.page);
         loop {
-            let told = tokio::select! {
+            let received = tokio::select! {
                 biased;
-                signal = interrupts.next() => return Err(self.stop(signal, interrupts).await),
-                told = self.session.next() => told.map_err(|why| self.lost(&why))?,
-                () = tokio::time::sleep(PAUSE) => {
-                    out.writer.pause(&mut out.page);
-                    if out.put().is_err() {
-                        return self.no_reader().await;
+                signal = interrupts.next_signal() => return Err(self.stop_on_interrupt(signal, interrupts).await),
+                received = self.session.next_output() => received.map_err(|why| self.connection_lost_failure(&why))?,
+                () = tokio::time::sleep(IDLE_FLUSH_DELAY) => {
+                    output.writer.flush_rows(&mut output.page);
+                    if output.flush().is_err() {
+                        return self.stop_on_closed_stdout().await;
                     }
                     continue;
                 }
             };
-            let done = out.take(told);
-            if (done.is_some() || out.page.stdout.len() >= PIECE) && out.put().is_err() {
-                return self.no_reader().await;
+
+            let done = output.write_output(received);
+            if (done.is_some() || output.page.stdout.len() >= OUTPUT_CHUNK_BYTES)
+                && output.flush().is_err()
+            {
+                return self.stop_on_closed_stdout().await;
             }
             if let Some(done) = done {
-                self.standing = done.now.clone();
+                self.session_status = done.session_status.clone();
                 return Ok(StatementEnd::Done(done));
             }
-            if let Some(problem) = out.too_much() {
-                let _ = self.kill().await;
+
+            if let Some(problem) = output.exceeded_limit() {
+                let _ = self.kill_statement().await;
                 return Err(Failure::new(
-                    Kind::Other,
+                    FailureKind::Other,
                     format!("{problem}: that is too much to compare"),
                 )
                 .hint("use LIMIT, or query one server with --on POD"));
@@ -361,108 +389,121 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// Whether another statement may follow.
-    pub const fn in_step(&self) -> bool {
-        self.session.in_step()
+    /// Whether the session can run another statement.
+    pub const fn can_run_next(&self) -> bool {
+        self.session.is_idle()
     }
 
-    /// Waits for nothing in particular: it returns when the session is lost.
-    pub async fn watch(&mut self) -> Failure {
+    /// Waits until the idle session is lost, and returns the reason.
+    pub async fn wait_for_disconnect(&mut self) -> Failure {
         loop {
-            if let Err(why) = self.session.next().await {
+            if let Err(why) = self.session.next_output().await {
                 let message = format!("the connection to {} was lost: {why}", self.server.pod.name);
-                return Failure::new(Kind::Other, message);
+                return Failure::new(FailureKind::Other, message);
             }
         }
     }
 
-    /// stdout was closed, for example by `| head`.
-    async fn no_reader(&mut self) -> Result<StatementEnd, Failure> {
+    /// Stops the running statement after stdout was closed, for example by `| head`.
+    async fn stop_on_closed_stdout(&mut self) -> Result<StatementEnd, Failure> {
         // The result is not used; a statement that cannot be stopped ends by itself.
-        let _ = self.kill().await;
-        Ok(StatementEnd::NoReader)
+        let _ = self.kill_statement().await;
+        Ok(StatementEnd::StdoutClosed)
     }
 
     /// Stops the running statement, and reports its state. A second interrupt exits at once.
-    async fn stop(&mut self, signal: &'static str, interrupts: &mut Interrupts) -> Failure {
-        let (pod, id) = (self.server.pod.name.clone(), self.standing.connection);
+    async fn stop_on_interrupt(
+        &mut self,
+        signal: &'static str,
+        interrupts: &mut SignalListener,
+    ) -> Failure {
+        let pod = self.server.pod.name.clone();
+        let connection_id = self.session_status.connection_id;
         let killed = tokio::select! {
             biased;
-            again = interrupts.next() => {
-                let message = format!("exited at the second {again}; the statement may still run on {pod} (connection {id})");
-                return Failure::new(Kind::Interrupted, message).hint(format!("see SHOW PROCESSLIST, or stop it with KILL QUERY {id}"));
+            second_signal = interrupts.next_signal() => {
+                let message = format!("exited at the second {second_signal}; the statement may still run on {pod} (connection {connection_id})");
+                return Failure::new(FailureKind::Interrupted, message).hint(format!("see SHOW PROCESSLIST, or stop it with KILL QUERY {connection_id}"));
             }
-            killed = self.kill() => killed,
+            killed = self.kill_statement() => killed,
         };
+
         let message = match killed {
             Ok(()) => format!(
-                "interrupted by {signal}: the statement was stopped on {pod} and is gone from its process list (connection {id})"
+                "interrupted by {signal}: the statement was stopped on {pod} and is gone from its process list (connection {connection_id})"
             ),
             Err(why) => format!(
-                "interrupted by {signal}; the statement may still run on {pod} (connection {id}), it could not be stopped: {why}"
+                "interrupted by {signal}; the statement may still run on {pod} (connection {connection_id}), it could not be stopped: {why}"
             ),
         };
-        let failure = Failure::new(Kind::Interrupted, message);
+
+        let failure = Failure::new(FailureKind::Interrupted, message);
         match self.ended_before_kill {
             0 => failure,
-            count => failure.and(&format!(
+            count => failure.with_detail(&format!(
                 "before that, {count} more had ended than are shown"
             )),
         }
     }
 
-    /// Kills the statement over a second connection, and discards its output meanwhile: a server that waits for its client does not
-    /// notice the kill.
-    async fn kill(&mut self) -> Result<(), Why> {
-        let SqlContext { api, login, .. } = self.place;
-        let (pod, id, is_pipelined) = (
-            &self.server.pod,
-            self.standing.connection,
-            self.session.is_pipelined(),
-        );
+    /// Kills the statement over a second connection, and discards its output meanwhile: a server
+    /// that waits for its client does not notice the kill.
+    async fn kill_statement(&mut self) -> Result<(), Why> {
+        let SqlContext { api, login, .. } = self.context;
+        let pod = &self.server.pod;
+        let connection_id = self.session_status.connection_id;
+        let is_pipelined = self.session.is_pipelined();
+
         let killing = async {
             if is_pipelined {
-                kill_connection(api, pod, login, id, KILL).await
+                kill_connection(api, pod, login, connection_id, KILL_TIMEOUT).await
             } else {
-                kill_query(api, pod, login, id, KILL).await
+                kill_query(api, pod, login, connection_id, KILL_TIMEOUT).await
             }
         };
-        let (session, ended) = (&mut self.session, &mut self.ended_before_kill);
+
+        let session = &mut self.session;
+        let ended_count = &mut self.ended_before_kill;
         let draining = async {
-            while let Ok(told) = session.next().await {
-                match told {
-                    StatementOutput::Done(Done { error: None, .. }) if is_pipelined => *ended += 1,
+            while let Ok(received) = session.next_output().await {
+                match received {
+                    StatementOutput::Done(StatementOutcome { error: None, .. }) if is_pipelined => {
+                        *ended_count += 1;
+                    }
                     StatementOutput::Done(_) => break,
                     _ => {}
                 }
             }
         };
+
         let (killed, ()) = futures::future::join(killing, async {
-            let _ = tokio::time::timeout(KILL, draining).await;
+            let _ = tokio::time::timeout(KILL_TIMEOUT, draining).await;
         })
         .await;
         killed
     }
 
-    fn lost(&self, why: &Why) -> Failure {
-        let (pod, id) = (&self.server.pod.name, self.standing.connection);
+    fn connection_lost_failure(&self, why: &Why) -> Failure {
+        let pod = &self.server.pod.name;
+        let connection_id = self.session_status.connection_id;
         let message = format!(
             "the connection to {pod} was lost, the statement may or may not have run to its end: {why}"
         );
-        Failure::new(Kind::Other, message).hint(format!(
-            "check its effect before you run it again; it was connection {id} of {pod}"
+        Failure::new(FailureKind::Other, message).hint(format!(
+            "check its effect before you run it again; it was connection {connection_id} of {pod}"
         ))
     }
 }
 
-/// Why a server could not be connected to.
-pub fn unasked(pod: &str, why: &Why, on: &On) -> Failure {
+/// The failure for a server that could not be connected to.
+pub fn connect_failure(pod: &str, why: &Why, on: &ServerSelector) -> Failure {
     let kind = if matches!(why, Why::Forbidden(_)) {
-        Kind::Forbidden
+        FailureKind::Forbidden
     } else {
-        Kind::Unobserved
+        FailureKind::Unobserved
     };
     let failure = Failure::new(kind, format!("{pod} cannot be queried: {why}"));
+
     match (why, on) {
         (Why::Forbidden(permission), _) => {
             failure.hint(format!("you need the permission to {permission}"))
@@ -474,9 +515,9 @@ pub fn unasked(pod: &str, why: &Why, on: &On) -> Failure {
     }
 }
 
-fn unwritable(problem: &io::Error) -> Failure {
+fn output_failure(error: &io::Error) -> Failure {
     Failure::new(
-        Kind::Other,
-        format!("the output cannot be written: {problem}"),
+        FailureKind::Other,
+        format!("the output cannot be written: {error}"),
     )
 }

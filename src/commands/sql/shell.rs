@@ -2,146 +2,168 @@
 
 use std::time::Instant;
 
-use super::place::{SqlContext, SqlServer};
-use super::run::{Out, Running, StatementEnd, find, note};
-use crate::cli::global::Format;
-use crate::cli::{self, Request};
-use crate::decide::sql::{ChosenRole, On, SqlEffect, refuse_data, refuse_writing};
-use crate::failure::{Exit, Failure, Kind};
-use crate::model::sql::shell::{ShellInput, read};
-use crate::model::sql::{Statement, split};
+use super::context::{SqlContext, SqlServer};
+use super::run::{ResultSink, StatementEnd, StatementRunner, load_context, print_chosen_server};
+use crate::cli::global::OutputFormat;
+use crate::cli::{self, CommandLine};
+use crate::decide::sql::{
+    ChosenRole, ServerSelector, SqlEffect, ensure_no_data_change, ensure_only_reads,
+};
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::sql::shell::{ShellInput, parse_shell_line};
+use crate::model::sql::{SplitStatement, split_statements};
 use crate::output::Printer;
-use crate::output::sql::editor::{Editor, Typed};
-use crate::process::{Interrupts, Process, run_async};
+use crate::output::sql::editor::{LineEditor, PromptInput};
+use crate::process::{Process, SignalListener, run_async};
 
-const HELP: &str = "\
+const SHELL_HELP: &str = "\
 A statement ends with ; or \\g, or with \\G for one line per column. It may have several lines.
 \\c or Ctrl-C discards what is typed. Ctrl-C during a statement stops it on the server. \\q or Ctrl-D quits.";
 
-/// Whether a shell makes sense with these arguments.
-///
-/// # Errors
-/// A mistake.
-pub fn may_open(request: &Request, args: &cli::Sql) -> Result<(), Failure> {
-    if args.on == On::All {
-        return Err(Failure::new(Kind::Usage, "--on all has no prompt")
+/// Fails if the arguments cannot be used with a shell: `--on all`, or an output format other than a
+/// table.
+pub fn validate_shell_args(request: &CommandLine, args: &cli::SqlArgs) -> Result<(), Failure> {
+    if args.on == ServerSelector::All {
+        return Err(Failure::new(FailureKind::Usage, "--on all has no prompt")
             .hint("give the statements with -e, -f or stdin"));
     }
-    if !matches!(request.output.format, Format::Table | Format::Wide) {
-        return Err(Failure::new(Kind::Usage, "the prompt prints only tables")
-            .hint("give the statements with -e, -f or stdin"));
+    if !matches!(
+        request.output.format,
+        OutputFormat::Table | OutputFormat::Wide
+    ) {
+        return Err(
+            Failure::new(FailureKind::Usage, "the prompt prints only tables")
+                .hint("give the statements with -e, -f or stdin"),
+        );
     }
     Ok(())
 }
 
 /// Opens the shell, and stays until the user leaves.
-pub fn open(request: &Request, args: &cli::Sql, process: &Process, printer: &mut Printer) -> Exit {
-    let printing = &mut *printer;
+pub fn run_shell(
+    request: &CommandLine,
+    args: &cli::SqlArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let task_printer = &mut *printer;
     let work = async {
-        let mut interrupts = Interrupts::new(process.signals);
-        let place = find(request, args, process, &mut interrupts).await?;
-        let editor = Editor::open().map_err(|problem| {
+        let mut interrupts = SignalListener::new(process.signals);
+        let context = load_context(request, args, process, &mut interrupts).await?;
+        let editor = LineEditor::open().map_err(|problem| {
             Failure::new(
-                Kind::Other,
+                FailureKind::Other,
                 format!("this terminal cannot be used for a prompt: {problem}"),
             )
         })?;
-        let mut shell = SqlShell::start(&place, request, args, editor, printing).await?;
-        shell.stay(&mut interrupts, printing).await;
+
+        let mut shell = SqlShell::start(&context, request, args, editor, task_printer).await?;
+        shell.run_prompt_loop(&mut interrupts, task_printer).await;
         Ok(())
     };
+
     match run_async(false, work) {
         Ok(()) => Exit::Ok,
-        Err(failure) => printer.fail(&failure),
+        Err(failure) => printer.print_failure(&failure),
     }
 }
 
 struct SqlShell<'a> {
-    place: &'a SqlContext,
-    request: &'a Request,
-    args: &'a cli::Sql,
-    editor: Editor,
-    /// `None`: the connection was lost; the next statement connects again.
-    running: Option<Running<'a>>,
-    /// Shown in the prompt.
+    context: &'a SqlContext,
+    request: &'a CommandLine,
+    args: &'a cli::SqlArgs,
+    editor: LineEditor,
+    /// `None` after the connection was lost; the next statement reconnects.
+    runner: Option<StatementRunner<'a>>,
+    /// The name of the pod, which is shown in the prompt.
     pod: String,
     effect: SqlEffect,
     database: Option<String>,
-    /// Lines that are no whole statement yet.
-    typed: String,
+    /// Lines that do not form a complete statement yet.
+    pending_input: String,
     delimiter: String,
 }
 
 impl<'a> SqlShell<'a> {
     async fn start(
-        place: &'a SqlContext,
-        request: &'a Request,
-        args: &'a cli::Sql,
-        editor: Editor,
+        context: &'a SqlContext,
+        request: &'a CommandLine,
+        args: &'a cli::SqlArgs,
+        editor: LineEditor,
         printer: &mut Printer,
     ) -> Result<Self, Failure> {
         let server = if args.write {
-            // A replica, or a read-only primary: statements that change only this server can run there.
-            let data = place.server(args, SqlEffect::Data);
-            data.or_else(|refused| place.server(args, SqlEffect::Server).map_err(|_| refused))?
+            // A replica, or a read-only primary: statements that change only this server can run
+            // there.
+            let writable_server = context.choose_server(args, SqlEffect::ChangesData);
+            writable_server.or_else(|refusal| {
+                context
+                    .choose_server(args, SqlEffect::ChangesServer)
+                    .map_err(|_| refusal)
+            })?
         } else {
-            place.server(args, SqlEffect::Reads)?
+            context.choose_server(args, SqlEffect::ReadsOnly)?
         };
-        note(&server, printer);
+        print_chosen_server(&server, printer);
+
         let effect = server.effect;
         let pod = server.pod.name.clone();
-        let running = Running::open(place, server, args, request.pod_timeout).await?;
+        let runner = StatementRunner::open(context, server, args, request.pod_timeout).await?;
+
         let mode = match effect {
-            SqlEffect::Reads => "read-only: --write allows changes",
-            SqlEffect::Server => {
+            SqlEffect::ReadsOnly => "read-only: --write allows changes",
+            SqlEffect::ChangesServer => {
                 "--write: statements may change settings and replication of this server, but no data"
             }
-            SqlEffect::Data => "--write: statements may change data",
+            SqlEffect::ChangesData => "--write: statements may change data",
         };
-        let version = running
-            .standing
+        let version = runner
+            .session_status
             .version
             .split('-')
             .next()
             .unwrap_or_default();
-        printer.remark(&format!(
+        printer.print_remark(&format!(
             "MariaDB {version}, {mode}; \\h for help, \\q to quit"
         ));
-        let database = running.standing.database.clone();
-        let typed = String::new();
+
+        let database = runner.session_status.database.clone();
+        let pending_input = String::new();
         Ok(Self {
-            place,
+            context,
             request,
             args,
             editor,
-            running: Some(running),
+            runner: Some(runner),
             pod,
             effect,
             database,
-            typed,
+            pending_input,
             delimiter: ";".to_owned(),
         })
     }
 
-    async fn stay(&mut self, interrupts: &mut Interrupts, printer: &mut Printer) {
+    async fn run_prompt_loop(&mut self, interrupts: &mut SignalListener, printer: &mut Printer) {
         loop {
-            self.editor.ask(&self.prompt());
-            match self.line(printer).await {
-                Typed::End => return,
-                Typed::Interrupted => {
-                    if self.typed.is_empty() {
-                        printer.remark("\\q or Ctrl-D quits");
+            self.editor.show_prompt(&self.prompt());
+            match self.read_line(printer).await {
+                PromptInput::EndOfInput => return,
+                PromptInput::Interrupted => {
+                    if self.pending_input.is_empty() {
+                        printer.print_remark("\\q or Ctrl-D quits");
                     }
-                    self.typed.clear();
+                    self.pending_input.clear();
                 }
-                Typed::Line(line) => match read(&self.typed, &line) {
-                    ShellInput::Leave => return,
-                    ShellInput::Help => HELP.lines().for_each(|line| printer.remark(line)),
-                    ShellInput::Nothing => {}
-                    ShellInput::Clear => self.typed.clear(),
-                    ShellInput::Text(text) => {
-                        self.typed.push_str(&text);
-                        self.run_what_is_whole(interrupts, printer).await;
+                PromptInput::Line(line) => match parse_shell_line(&self.pending_input, &line) {
+                    ShellInput::Quit => return,
+                    ShellInput::Help => SHELL_HELP
+                        .lines()
+                        .for_each(|line| printer.print_remark(line)),
+                    ShellInput::Empty => {}
+                    ShellInput::Clear => self.pending_input.clear(),
+                    ShellInput::Sql(text) => {
+                        self.pending_input.push_str(&text);
+                        self.run_complete_statements(interrupts, printer).await;
                     }
                 },
             }
@@ -149,117 +171,130 @@ impl<'a> SqlShell<'a> {
     }
 
     /// Waits for a line, and notices meanwhile when the connection is lost.
-    async fn line(&mut self, printer: &mut Printer) -> Typed {
+    async fn read_line(&mut self, printer: &mut Printer) -> PromptInput {
         loop {
-            let Some(running) = &mut self.running else {
-                return self.editor.typed().await;
+            let Some(runner) = &mut self.runner else {
+                return self.editor.next_input().await;
             };
             tokio::select! {
                 biased;
-                typed = self.editor.typed() => return typed,
-                lost = running.watch() => {
-                    self.running = None;
-                    printer.remark("");
-                    printer.remark(&format!("{}; the next statement reconnects, without @variables and open transactions", lost.message));
+                line = self.editor.next_input() => return line,
+                failure = runner.wait_for_disconnect() => {
+                    self.runner = None;
+                    printer.print_remark("");
+                    printer.print_remark(&format!("{}; the next statement reconnects, without @variables and open transactions", failure.message));
                 }
             }
         }
     }
 
     fn prompt(&self) -> String {
-        let place = self.database.as_ref().map_or_else(
+        let label = self.database.as_ref().map_or_else(
             || self.pod.clone(),
             |database| format!("{}/{database}", self.pod),
         );
-        if self.typed.is_empty() {
-            format!("{place}> ")
+        if self.pending_input.is_empty() {
+            format!("{label}> ")
         } else {
-            format!("{:>1$} ", "->", place.len() + 1)
+            format!("{:>1$} ", "->", label.len() + 1)
         }
     }
 
-    async fn run_what_is_whole(&mut self, interrupts: &mut Interrupts, printer: &mut Printer) {
+    async fn run_complete_statements(
+        &mut self,
+        interrupts: &mut SignalListener,
+        printer: &mut Printer,
+    ) {
         let quoting = self
-            .running
+            .runner
             .as_ref()
-            .map(|running| running.standing.quoting)
+            .map(|runner| runner.session_status.quoting)
             .unwrap_or_default();
-        let split = match split(&self.typed, quoting, &self.delimiter) {
+
+        let split = match split_statements(&self.pending_input, quoting, &self.delimiter) {
             Ok(split) => split,
             Err(problem) => {
-                self.typed.clear();
-                printer.tell(&Failure::new(Kind::Usage, problem.what));
+                self.pending_input.clear();
+                printer.fail_on_stderr(&Failure::new(FailureKind::Usage, problem.message));
                 return;
             }
         };
+
         self.delimiter = split.delimiter;
-        self.typed = if split.rest.trim().is_empty() {
+        self.pending_input = if split.remainder.trim().is_empty() {
             String::new()
         } else {
-            split.rest
+            split.remainder
         };
+
         for statement in &split.statements {
-            self.editor.remember(&statement.text);
-            if let Err(failure) = self.run(statement, interrupts, printer).await {
-                printer.tell(&failure);
+            self.editor.add_to_history(&statement.text);
+            if let Err(failure) = self.run_statement(statement, interrupts, printer).await {
+                printer.fail_on_stderr(&failure);
                 return;
             }
         }
     }
 
-    async fn run(
+    async fn run_statement(
         &mut self,
-        statement: &Statement,
-        interrupts: &mut Interrupts,
+        statement: &SplitStatement,
+        interrupts: &mut SignalListener,
         printer: &mut Printer,
     ) -> Result<(), Failure> {
-        let mut running = match self.running.take() {
-            Some(running) => running,
-            None => self.connect_again().await?,
+        let mut runner = match self.runner.take() {
+            Some(runner) => runner,
+            None => self.reconnect().await?,
         };
+
         let allowed = match self.effect {
-            SqlEffect::Reads => refuse_writing(statement, running.standing.quoting),
-            SqlEffect::Server => refuse_data(statement, running.standing.quoting),
-            SqlEffect::Data => Ok(()),
+            SqlEffect::ReadsOnly => ensure_only_reads(statement, runner.session_status.quoting),
+            SqlEffect::ChangesServer => {
+                ensure_no_data_change(statement, runner.session_status.quoting)
+            }
+            SqlEffect::ChangesData => Ok(()),
         };
         if let Err(refusal) = allowed {
-            self.running = Some(running);
+            self.runner = Some(runner);
             return Err(refusal);
         }
-        let began = Instant::now();
-        let mut out = Out::to(printer, &self.pod);
-        let ended = running.one(statement, interrupts, &mut out).await;
-        drop(out);
-        match ended {
+
+        let started_at = Instant::now();
+        let mut output = ResultSink::printing_to(printer, &self.pod);
+        let result = runner.run_one(statement, interrupts, &mut output).await;
+        drop(output);
+
+        match result {
             Ok(StatementEnd::Done(done)) => {
-                self.database.clone_from(&done.now.database);
-                self.running = Some(running);
+                self.database.clone_from(&done.session_status.database);
+                self.runner = Some(runner);
                 match done.error {
                     Some(error) => {
                         return Err(Failure::new(
-                            Kind::Other,
+                            FailureKind::Other,
                             format!("{} reports {error}", self.pod),
                         ));
                     }
-                    None => printer.remark(&format!("{:.3} s", began.elapsed().as_secs_f64())),
+                    None => printer
+                        .print_remark(&format!("{:.3} s", started_at.elapsed().as_secs_f64())),
                 }
             }
-            Ok(StatementEnd::NoReader) => {}
+            Ok(StatementEnd::StdoutClosed) => {}
             Err(failure) => {
                 // After a statement was stopped, the session continues.
-                self.running = Some(running).filter(Running::in_step);
+                self.runner = Some(runner).filter(StatementRunner::can_run_next);
                 return Err(failure);
             }
         }
         Ok(())
     }
 
-    async fn connect_again(&self) -> Result<Running<'a>, Failure> {
+    async fn reconnect(&self) -> Result<StatementRunner<'a>, Failure> {
         let server = SqlServer {
-            pod: self.place.pod(self.pod.clone()),
+            pod: self.context.pod_ref(self.pod.clone()),
             role: ChosenRole::Named,
             effect: self.effect,
         };
-        Running::open(self.place, server, self.args, self.request.pod_timeout).await
+        StatementRunner::open(self.context, server, self.args, self.request.pod_timeout).await
     }
 }

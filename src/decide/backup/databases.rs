@@ -1,53 +1,55 @@
 //! Which databases a backup contains.
 
-use crate::failure::{Failure, Kind};
-use crate::model::backup::{Database, SCRATCH_PREFIX, is_own};
+use crate::failure::{Failure, FailureKind};
+use crate::model::backup::{Database, SCRATCH_DATABASE_PREFIX, is_builtin_database};
 
-/// The databases that the user names, or all that belong to users.
+/// Selects the databases that the user names, or else all user databases.
 ///
 /// # Errors
-/// One is missing or belongs to the server, or there is none.
+/// If a named database is missing or is a system database, or if there is none to back up.
 pub fn select_databases(
-    mut all: Vec<Database>,
-    named: &[String],
+    mut available: Vec<Database>,
+    requested: &[String],
     pod: &str,
 ) -> Result<Vec<Database>, Failure> {
-    all.retain(|database| !database.name.starts_with(SCRATCH_PREFIX));
-    if let Some(missing) = named
+    available.retain(|database| !database.name.starts_with(SCRATCH_DATABASE_PREFIX));
+    if let Some(missing) = requested
         .iter()
-        .find(|name| !all.iter().any(|database| database.name == **name))
+        .find(|name| !available.iter().any(|database| database.name == **name))
     {
-        let names: Vec<&str> = all
+        let names: Vec<&str> = available
             .iter()
             .map(|database| database.name.as_str())
-            .filter(|name| !is_own(name))
+            .filter(|name| !is_builtin_database(name))
             .collect();
-        return Err(
-            Failure::new(Kind::NotFound, format!("{pod} has no database {missing}"))
-                .hint(format!("its databases: {}", names.join(", "))),
-        );
+        return Err(Failure::new(
+            FailureKind::NotFound,
+            format!("{pod} has no database {missing}"),
+        )
+        .hint(format!("its databases: {}", names.join(", "))));
     }
 
-    if let Some(own) = named.iter().find(|name| is_own(name)) {
+    if let Some(system_database) = requested.iter().find(|name| is_builtin_database(name)) {
         let text = format!(
-            "{own} belongs to the server: a dump of it would replace accounts and settings when it is restored"
+            "{system_database} belongs to the server: a dump of it would replace accounts and settings when it is restored"
         );
-        return Err(Failure::new(Kind::Refused, text));
+        return Err(Failure::new(FailureKind::Refused, text));
     }
 
     let is_wanted = |database: &Database| {
-        if named.is_empty() {
-            !is_own(&database.name)
+        if requested.is_empty() {
+            !is_builtin_database(&database.name)
         } else {
-            named.contains(&database.name)
+            requested.contains(&database.name)
         }
     };
-    let wanted: Vec<Database> = all.into_iter().filter(is_wanted).collect();
+    let wanted: Vec<Database> = available.into_iter().filter(is_wanted).collect();
     if wanted.is_empty() {
         return Err(Failure::new(
-            Kind::Other,
+            FailureKind::Other,
             format!("{pod} has no database of users: there is nothing to back up"),
         ));
     }
+
     Ok(wanted)
 }

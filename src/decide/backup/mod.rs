@@ -6,7 +6,7 @@ pub mod logs;
 pub mod operator_restore;
 pub mod operator_source;
 pub mod prune;
-pub mod rehearsal;
 pub mod request;
 pub mod saved_accounts;
 pub mod source;
+pub mod trial_load;

@@ -4,15 +4,18 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use crate::model::backup::Stored;
-use crate::model::backup::place::{Bucket, OnClaim, OperatorObject, Place, Provider};
-use crate::model::operator::{BackupKind, BackupRun, RunEnd};
+use crate::model::backup::StoredBackupFile;
+use crate::model::backup::place::{
+    BackupLocation, Bucket, ObjectStoreProvider, OperatorBackupName, PvcPath,
+};
+use crate::model::operator::{BackupKind, BackupRun, BackupRunState};
 use crate::model::secret_key::SecretKey;
 
 /// The clocks of the storage and of Kubernetes may differ by this much.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
 
-/// Fields of a bucket that name a key of a Secret, and the variable with the same meaning.
+/// The bucket fields that refer to a key of a Secret, each with the equivalent environment
+/// variable.
 const SECRET_FIELDS: [(&str, &str); 5] = [
     ("/accessKeyIdSecretKeyRef", "AWS_ACCESS_KEY_ID"),
     ("/secretAccessKeySecretKeyRef", "AWS_SECRET_ACCESS_KEY"),
@@ -26,39 +29,47 @@ const SECRET_FIELDS: [(&str, &str); 5] = [
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0} stores its files on a volume that is no PVC, and they cannot be read from there")]
-pub struct UnsupportedStorage(OperatorObject);
+pub struct UnsupportedStorageError(OperatorBackupName);
 
-/// How to reach the bucket of an object, in the variables that a user would set.
+/// The settings for the bucket of a backup object, expressed as the variables that a user would
+/// set.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct BucketAccess {
+pub struct OperatorBucketSettings {
     pub variables: Vec<(&'static str, String)>,
     /// Variables whose values are in Secrets.
-    pub secrets: Vec<(&'static str, SecretKey)>,
-    pub ca: Option<SecretKey>,
+    pub secret_variables: Vec<(&'static str, SecretKey)>,
+    pub ca_secret: Option<SecretKey>,
 }
 
-fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
+fn non_empty_string_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
     object
         .pointer(pointer)?
         .as_str()
         .filter(|it| !it.is_empty())
 }
 
-/// The folder with the files of an object.
+/// Returns the folder with the files of a backup object.
 ///
 /// # Errors
-/// They are on another kind of volume, such as NFS.
-pub fn storage_folder(object: &OperatorObject, spec: &Value) -> Result<Place, UnsupportedStorage> {
+/// If the files are on an unsupported kind of volume, such as NFS.
+pub fn storage_folder(
+    object: &OperatorBackupName,
+    spec: &Value,
+) -> Result<BackupLocation, UnsupportedStorageError> {
     let storage = &spec["storage"];
     let buckets = [
-        (Provider::S3, &storage["s3"], "/bucket"),
-        (Provider::Azure, &storage["azureBlob"], "/containerName"),
+        (ObjectStoreProvider::S3, &storage["s3"], "/bucket"),
+        (
+            ObjectStoreProvider::Azure,
+            &storage["azureBlob"],
+            "/containerName",
+        ),
     ];
     for (provider, fields, name) in buckets {
-        let Some(name) = text(fields, name) else {
+        let Some(name) = non_empty_string_at(fields, name) else {
             continue;
         };
-        let prefix = text(fields, "/prefix").map(|prefix| prefix.trim_matches('/'));
+        let prefix = non_empty_string_at(fields, "/prefix").map(|prefix| prefix.trim_matches('/'));
         let key = match prefix {
             None | Some("") => String::new(),
             Some(prefix) => format!("{prefix}/"),
@@ -68,30 +79,34 @@ pub fn storage_folder(object: &OperatorObject, spec: &Value) -> Result<Place, Un
             name: name.to_owned(),
             configured_by: Some(object.clone()),
         };
-        return Ok(Place::Bucket { bucket, key });
+        return Ok(BackupLocation::Bucket { bucket, key });
     }
 
     if !storage["volumeSnapshot"].is_null() {
-        return Ok(Place::Snapshot(format!("{}-", object.name)));
+        return Ok(BackupLocation::Snapshot(format!("{}-", object.name)));
     }
+
     // A PVC that the operator creates has the name of the object.
     let own_claim = storage.get("persistentVolumeClaim").map(|_| &*object.name);
-    let claim = own_claim.or(text(storage, "/volume/persistentVolumeClaim/claimName"));
-    let claim = claim.ok_or_else(|| UnsupportedStorage(object.clone()))?;
-    Ok(Place::Claim(OnClaim {
+    let claim = own_claim.or(non_empty_string_at(
+        storage,
+        "/volume/persistentVolumeClaim/claimName",
+    ));
+    let claim = claim.ok_or_else(|| UnsupportedStorageError(object.clone()))?;
+    Ok(BackupLocation::Pvc(PvcPath {
         claim: claim.to_owned(),
-        file: None,
+        path: None,
     }))
 }
 
 #[must_use]
-pub fn bucket_access(spec: &Value) -> BucketAccess {
+pub fn parse_bucket_settings(spec: &Value) -> OperatorBucketSettings {
     let storage = &spec["storage"];
     let fields = storage.get("s3").unwrap_or(&storage["azureBlob"]);
     let secret = |pointer: &str| {
         Some(SecretKey {
-            name: text(fields, &format!("{pointer}/name"))?.to_owned(),
-            key: text(fields, &format!("{pointer}/key"))?.to_owned(),
+            name: non_empty_string_at(fields, &format!("{pointer}/name"))?.to_owned(),
+            key: non_empty_string_at(fields, &format!("{pointer}/key"))?.to_owned(),
         })
     };
 
@@ -101,7 +116,7 @@ pub fn bucket_access(spec: &Value) -> BucketAccess {
     } else {
         "http"
     };
-    let endpoint = text(fields, "/endpoint")
+    let endpoint = non_empty_string_at(fields, "/endpoint")
         .filter(|host| *host != "s3.amazonaws.com")
         .map(|host| ("AWS_ENDPOINT_URL", format!("{scheme}://{host}")));
     let variables = [
@@ -109,52 +124,59 @@ pub fn bucket_access(spec: &Value) -> BucketAccess {
         ("/serviceURL", "AZURE_STORAGE_SERVICE_ENDPOINT"),
         ("/storageAccountName", "AZURE_STORAGE_ACCOUNT"),
     ];
-    let variables = variables
-        .into_iter()
-        .filter_map(|(pointer, variable)| Some((variable, text(fields, pointer)?.to_owned())));
-    BucketAccess {
+    let variables = variables.into_iter().filter_map(|(pointer, variable)| {
+        Some((variable, non_empty_string_at(fields, pointer)?.to_owned()))
+    });
+
+    OperatorBucketSettings {
         variables: variables.chain(endpoint).collect(),
-        secrets: SECRET_FIELDS
+        secret_variables: SECRET_FIELDS
             .into_iter()
             .filter_map(|(pointer, variable)| Some((variable, secret(pointer)?)))
             .collect(),
-        ca: secret("/tls/caSecretKeyRef"),
+        ca_secret: secret("/tls/caSecretKeyRef"),
     }
 }
 
-/// What is known of the runs of an object.
-pub struct RunHistory<'a> {
-    pub object: &'a OperatorObject,
+/// What is known about the runs of a backup object.
+pub struct BackupRunHistory<'a> {
+    pub object: &'a OperatorBackupName,
     pub runs: &'a [BackupRun],
-    /// Of an object without a schedule: when its only run succeeded. Later files in the same
+    /// For an object without a schedule: when its only run succeeded. Later files in the same
     /// folder belong to other objects.
-    pub only_success: Option<Timestamp>,
+    pub single_run_succeeded_at: Option<Timestamp>,
 }
 
-impl RunHistory<'_> {
-    /// The operator writes to the final name, and a failed Job leaves its part there.
+impl BackupRunHistory<'_> {
+    /// Returns the newest complete backup among `files`. A name proves nothing: the operator writes
+    /// directly to the final name, and a failed Job leaves a partial file there.
     #[must_use]
-    pub fn newest_complete<'f>(&self, folder: &Place, files: &'f [Stored]) -> Option<&'f Stored> {
-        let is_complete = |file: &&Stored| {
-            !file.is_cut
-                && self.has_own_name(folder, &file.name)
-                && !self.is_of_unsuccessful_run(file.modified)
+    pub fn newest_complete_file<'f>(
+        &self,
+        folder: &BackupLocation,
+        files: &'f [StoredBackupFile],
+    ) -> Option<&'f StoredBackupFile> {
+        let is_complete = |file: &&StoredBackupFile| {
+            !file.is_incomplete
+                && self.matches_naming_scheme(folder, &file.name)
+                && !self.is_from_unsuccessful_run(file.modified)
                 && self
-                    .only_success
+                    .single_run_succeeded_at
                     .is_none_or(|end| file.modified <= end + CLOCK_TOLERANCE)
         };
+
         // A name contains the time of its run, and keeps it when the file is copied. Snapshots are
         // not copied, and their names have several forms.
-        let is_snapshot = matches!(folder, Place::Snapshot(_));
+        let is_snapshot = matches!(folder, BackupLocation::Snapshot(_));
         files
             .iter()
             .filter(is_complete)
             .max_by_key(|file| (is_snapshot.then_some(file.modified), &file.name))
     }
 
-    fn has_own_name(&self, folder: &Place, name: &str) -> bool {
+    fn matches_naming_scheme(&self, folder: &BackupLocation, name: &str) -> bool {
         let prefix = match (folder, self.object.kind) {
-            (Place::Snapshot(prefix), _) => prefix,
+            (BackupLocation::Snapshot(prefix), _) => prefix,
             (_, BackupKind::Logical) => "backup.",
             (_, BackupKind::Physical) => "physicalbackup-",
         };
@@ -162,15 +184,15 @@ impl RunHistory<'_> {
         year.is_some_and(|year| year.bytes().all(|digit| digit.is_ascii_digit()))
     }
 
-    fn is_of_unsuccessful_run(&self, modified: Timestamp) -> bool {
+    fn is_from_unsuccessful_run(&self, modified: Timestamp) -> bool {
         self.runs.iter().any(|run| {
             let has_begun = run
-                .started
+                .started_at
                 .is_some_and(|start| start <= modified + CLOCK_TOLERANCE);
-            match run.end {
-                RunEnd::Succeeded { .. } => false,
-                RunEnd::Running | RunEnd::Failed { at: None, .. } => has_begun,
-                RunEnd::Failed { at: Some(end), .. } => {
+            match run.state {
+                BackupRunState::Succeeded { .. } => false,
+                BackupRunState::Running | BackupRunState::Failed { at: None, .. } => has_begun,
+                BackupRunState::Failed { at: Some(end), .. } => {
                     has_begun && modified <= end + CLOCK_TOLERANCE
                 }
             }
@@ -179,101 +201,4 @@ impl RunHistory<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn nightly() -> OperatorObject {
-        OperatorObject {
-            kind: BackupKind::Logical,
-            name: "nightly".to_owned(),
-        }
-    }
-
-    fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).unwrap()
-    }
-
-    #[test]
-    fn every_storage_of_the_operator_is_a_place() {
-        let folder = |storage: Value| {
-            storage_folder(&nightly(), &json!({"storage": storage})).map(|it| it.to_string())
-        };
-        for (storage, expected) in [
-            (json!({"persistentVolumeClaim": {}}), "pvc/nightly"),
-            (
-                json!({"volume": {"persistentVolumeClaim": {"claimName": "b"}}}),
-                "pvc/b",
-            ),
-            (
-                json!({"s3": {"bucket": "b", "prefix": "/db"}}),
-                "s3://b/db/",
-            ),
-            (json!({"azureBlob": {"containerName": "b"}}), "az://b/"),
-            (json!({"volumeSnapshot": {}}), "volumesnapshot/nightly-"),
-        ] {
-            assert_eq!(folder(storage).as_deref(), Ok(expected));
-        }
-        assert!(folder(json!({"volume": {"nfs": {}}})).is_err());
-    }
-
-    #[test]
-    fn endpoint_ca_and_keys_come_from_the_object() {
-        let reference = |key: &str| json!({"name": "minio", "key": key});
-        let access = bucket_access(&json!({"storage": {"s3": {
-            "endpoint": "minio:9000", "accessKeyIdSecretKeyRef": reference("id"),
-            "tls": {"enabled": true, "caSecretKeyRef": reference("ca")},
-        }}}));
-        assert_eq!(
-            access.variables,
-            [("AWS_ENDPOINT_URL", "https://minio:9000".to_owned())]
-        );
-        assert_eq!(
-            (access.secrets[0].0, &*access.secrets[0].1.key),
-            ("AWS_ACCESS_KEY_ID", "id")
-        );
-        assert_eq!(access.ca.unwrap().key, "ca");
-    }
-
-    #[test]
-    fn files_of_failed_runs_and_of_other_objects_are_passed_over() {
-        let files = [
-            ("backup.2026-01-01T03:00:00Z.sql", 100),
-            ("backup.2026-01-02T03:00:00Z.sql", 200),
-            ("backup.2026-01-03T03:00:00Z.sql", 300),
-            ("backup.2026-01-04T03:00:00Z.sql", 400),
-            ("backup.notes.txt", 200),
-            ("physicalbackup-20260102030000.xb", 200),
-        ]
-        .map(|(name, second)| Stored::new(name.to_owned(), 9, at(second)));
-        let run = |started, end| BackupRun {
-            job: "job".to_owned(),
-            started: Some(at(started)),
-            end,
-        };
-        let failed = RunEnd::Failed {
-            at: Some(at(310)),
-            why: String::new(),
-        };
-        let newest = |runs: &[BackupRun], only_success| {
-            let history = RunHistory {
-                object: &nightly(),
-                runs,
-                only_success,
-            };
-            let folder = Place::Local(".".into());
-            history
-                .newest_complete(&folder, &files)
-                .map(|file| file.modified)
-        };
-
-        assert_eq!(newest(&[], None), Some(at(400)));
-        assert_eq!(
-            newest(&[run(290, failed), run(390, RunEnd::Running)], None),
-            Some(at(200))
-        );
-        assert_eq!(newest(&[], Some(at(105))), Some(at(100)));
-        assert_eq!(newest(&[], Some(at(50))), None);
-    }
-}
+mod tests;

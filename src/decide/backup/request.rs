@@ -2,22 +2,22 @@
 
 use jiff::Timestamp;
 
-use crate::model::backup::Method;
+use crate::model::backup::BackupCreationMethod;
 use crate::model::backup::format::FileFormat;
-use crate::model::backup::place::{Destination, Place};
+use crate::model::backup::place::{BackupLocation, NewBackupDestination};
 
 pub struct BackupRequest<'a> {
-    pub to: Option<&'a Destination>,
-    pub method: Option<Method>,
-    pub names_source: bool,
-    pub names_databases: bool,
-    pub names_snapshot_class: bool,
-    pub omits_accounts: bool,
+    pub destination: Option<&'a NewBackupDestination>,
+    pub method: Option<BackupCreationMethod>,
+    pub has_source_flag: bool,
+    pub has_database_flag: bool,
+    pub has_snapshot_class_flag: bool,
+    pub has_no_accounts_flag: bool,
 }
 
-/// Flags that contradict each other.
+/// Flags of `backup create` that contradict each other.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FlagConflict {
+pub enum BackupFlagConflict {
     #[error(
         "the object of mariadb-operator describes the backup: leave out --method, --from and -D"
     )]
@@ -25,58 +25,84 @@ pub enum FlagConflict {
     #[error(
         "--method snapshot and --to volumesnapshot/NAME belong together: leave out one of the flags"
     )]
-    SnapshotPlace,
+    SnapshotDestinationMismatch,
     #[error("--snapshot-class requires --method snapshot")]
-    SnapshotClass,
+    SnapshotClassWithoutSnapshot,
     #[error(
         "a physical backup or a snapshot contains all databases: leave out -D, or use --method logical"
     )]
-    Databases,
+    DatabasesRequireLogical,
     #[error(
         "--no-accounts requires a logical backup to a file: all other backups contain the accounts"
     )]
-    Accounts,
+    NoAccountsRequiresLogical,
 }
 
 impl BackupRequest<'_> {
+    /// Returns the backup method that the flags select.
+    ///
     /// # Errors
-    /// The flags contradict each other.
-    pub fn method(&self) -> Result<Method, FlagConflict> {
-        let to_snapshot = matches!(self.to, Some(Destination::Place(Place::Snapshot(_))));
+    /// If the flags contradict each other.
+    pub fn resolve_method(&self) -> Result<BackupCreationMethod, BackupFlagConflict> {
+        let is_to_snapshot = matches!(
+            self.destination,
+            Some(NewBackupDestination::BackupLocation(
+                BackupLocation::Snapshot(_)
+            ))
+        );
         let method = match self.method {
             Some(method) => method,
-            None if to_snapshot => Method::Snapshot,
-            None => Method::Logical,
+            None if is_to_snapshot => BackupCreationMethod::Snapshot,
+            None => BackupCreationMethod::Logical,
         };
 
-        let describes_backup = self.method.is_some() || self.names_source || self.names_databases;
-        if matches!(self.to, Some(Destination::Object(..))) && describes_backup {
-            Err(FlagConflict::DescribedByObject)
-        } else if self.to.is_some() && to_snapshot != (method == Method::Snapshot) {
-            Err(FlagConflict::SnapshotPlace)
-        } else if self.names_snapshot_class && method != Method::Snapshot {
-            Err(FlagConflict::SnapshotClass)
-        } else if method != Method::Logical && self.names_databases {
-            Err(FlagConflict::Databases)
-        } else if self.omits_accounts
-            && (method != Method::Logical || matches!(self.to, Some(Destination::Object(..))))
+        let describes_backup =
+            self.method.is_some() || self.has_source_flag || self.has_database_flag;
+        if matches!(
+            self.destination,
+            Some(NewBackupDestination::OperatorObject(..))
+        ) && describes_backup
         {
-            Err(FlagConflict::Accounts)
+            Err(BackupFlagConflict::DescribedByObject)
+        } else if self.destination.is_some()
+            && is_to_snapshot != (method == BackupCreationMethod::Snapshot)
+        {
+            Err(BackupFlagConflict::SnapshotDestinationMismatch)
+        } else if self.has_snapshot_class_flag && method != BackupCreationMethod::Snapshot {
+            Err(BackupFlagConflict::SnapshotClassWithoutSnapshot)
+        } else if method != BackupCreationMethod::Logical && self.has_database_flag {
+            Err(BackupFlagConflict::DatabasesRequireLogical)
+        } else if self.has_no_accounts_flag
+            && (method != BackupCreationMethod::Logical
+                || matches!(
+                    self.destination,
+                    Some(NewBackupDestination::OperatorObject(..))
+                ))
+        {
+            Err(BackupFlagConflict::NoAccountsRequiresLogical)
         } else {
             Ok(method)
         }
     }
 }
 
-/// The place of a new backup. Unless `given` names a file, its name is made of cluster and time.
+/// Returns the place for a new backup. Unless `requested` names a file, the name is made from the
+/// cluster and the time.
 #[must_use]
-pub fn choose_place(given: Option<Place>, method: Method, cluster: &str, now: Timestamp) -> Place {
+pub fn choose_backup_place(
+    requested: Option<BackupLocation>,
+    method: BackupCreationMethod,
+    cluster: &str,
+    now: Timestamp,
+) -> BackupLocation {
     let extension = FileFormat::default_extension(method);
     let name = format!("{cluster}-{}{extension}", now.strftime("%Y%m%dT%H%M%SZ"));
-    match given {
+    match requested {
         Some(place) if !place.is_folder() => place,
-        _ if method == Method::Snapshot => Place::Snapshot(name.to_lowercase()),
+        _ if method == BackupCreationMethod::Snapshot => {
+            BackupLocation::Snapshot(name.to_lowercase())
+        }
         Some(folder) => folder.join(&name),
-        None => Place::Local(name.into()),
+        None => BackupLocation::Local(name.into()),
     }
 }

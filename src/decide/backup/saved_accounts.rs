@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::backup::catalog::{Grantee, QualifiedName, Relation};
-use crate::model::backup::is_own;
+use crate::model::backup::catalog::{Grantee, GranteeRelation, QualifiedName};
+use crate::model::backup::is_builtin_database;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::dump_plan::name_list;
+use super::dump_plan::format_name_list;
 
-/// Created by the server, by its images and packages, or by a temporary server.
-const BUILT_IN: [&str; 7] = [
+/// The users that the server, its images and packages, or a temporary server create.
+const BUILT_IN_USERS: [&str; 7] = [
     "",
     "PUBLIC",
     "root",
@@ -26,12 +26,13 @@ pub enum AccountScope {
     #[default]
     None,
     All,
-    /// Those that can use the dumped databases, or define objects in them.
+    /// The accounts that can use the dumped databases, or that define objects in them.
     OfDatabases,
 }
 
 impl AccountScope {
-    /// `databases`: those that the user has named.
+    /// Returns the scope for the `databases` that the user has named: all accounts if there are
+    /// none.
     #[must_use]
     pub const fn for_databases(databases: &[String]) -> Self {
         if databases.is_empty() {
@@ -46,7 +47,7 @@ impl AccountScope {
 #[must_use]
 pub fn managed_users(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
     let is_bitnami = snapshot
-        .folders(ordinal)
+        .server_folders(ordinal)
         .iter()
         .any(|folder| folder.path.starts_with("/bitnami/"));
 
@@ -60,17 +61,17 @@ pub fn managed_users(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
     }
 }
 
-/// The accounts of a server, seen from the databases that are dumped.
+/// Selects the accounts of a server that belong in a dump of certain databases.
 pub struct AccountSelection<'a> {
-    pub relations: &'a [(Grantee, Relation)],
+    pub relations: &'a [(Grantee, GranteeRelation)],
     pub databases: &'a [String],
     pub managed_users: &'a [String],
 }
 
 impl AccountSelection<'_> {
     #[must_use]
-    pub fn grantees(&self, scope: AccountScope) -> BTreeSet<Grantee> {
-        let existing = self.grantees_with(|relation| *relation == Relation::Exists);
+    pub fn select_grantees(&self, scope: AccountScope) -> BTreeSet<Grantee> {
+        let existing = self.grantees_with(|relation| *relation == GranteeRelation::Exists);
         let mut chosen = match scope {
             AccountScope::None => BTreeSet::new(),
             AccountScope::All => existing.clone(),
@@ -80,7 +81,7 @@ impl AccountSelection<'_> {
         chosen
     }
 
-    fn grantees_with(&self, is_wanted: impl Fn(&Relation) -> bool) -> BTreeSet<Grantee> {
+    fn grantees_with(&self, is_wanted: impl Fn(&GranteeRelation) -> bool) -> BTreeSet<Grantee> {
         self.relations
             .iter()
             .filter(|(grantee, relation)| is_wanted(relation) && !self.is_built_in(grantee))
@@ -89,21 +90,22 @@ impl AccountSelection<'_> {
     }
 
     fn is_built_in(&self, grantee: &Grantee) -> bool {
-        BUILT_IN.contains(&grantee.user.as_str())
+        BUILT_IN_USERS.contains(&grantee.user.as_str())
             || (grantee.user == "mysql" && grantee.host == "localhost")
             || self.managed_users.contains(&grantee.user)
     }
 
-    fn concerns_databases(&self, relation: &Relation) -> bool {
+    fn concerns_databases(&self, relation: &GranteeRelation) -> bool {
         match relation {
-            Relation::GlobalAccess => true,
-            Relation::DatabaseAccess(pattern) => {
-                self.databases.iter().any(|name| is_like(name, pattern))
-            }
-            Relation::TableAccess(QualifiedName { database, .. })
-            | Relation::RoutineAccess(QualifiedName { database, .. })
-            | Relation::Defines(database) => self.databases.contains(database),
-            Relation::Exists | Relation::HasRole(_) => false,
+            GranteeRelation::GlobalAccess => true,
+            GranteeRelation::DatabaseAccess(pattern) => self
+                .databases
+                .iter()
+                .any(|name| matches_like_pattern(name, pattern)),
+            GranteeRelation::TableAccess(QualifiedName { database, .. })
+            | GranteeRelation::RoutineAccess(QualifiedName { database, .. })
+            | GranteeRelation::DefinerIn(database) => self.databases.contains(database),
+            GranteeRelation::Exists | GranteeRelation::HasRole(_) => false,
         }
     }
 
@@ -116,7 +118,7 @@ impl AccountSelection<'_> {
             .relations
             .iter()
             .filter_map(|(member, relation)| match relation {
-                Relation::HasRole(name) if !self.is_built_in(member) => {
+                GranteeRelation::HasRole(name) if !self.is_built_in(member) => {
                     Some((member.clone(), role(name)))
                 }
                 _ => None,
@@ -124,26 +126,27 @@ impl AccountSelection<'_> {
             .collect();
         let mut chosen = self.grantees_with(|relation| self.concerns_databases(relation));
 
-        // First those that have access through a role. Then all their other roles, without which
-        // their grants cannot be loaded.
-        follow_links(
+        // First add the accounts that have access through a role. Then add all their other roles,
+        // without which their grants cannot be loaded.
+        add_reachable_grantees(
             &mut chosen,
             memberships.iter().map(|(member, role)| (role, member)),
         );
-        follow_links(
+        add_reachable_grantees(
             &mut chosen,
             memberships.iter().map(|(member, role)| (member, role)),
         );
         chosen
     }
 
-    /// The SQL that creates `grantees`, and what it leaves out. `shown`: the rows of their SHOW
-    /// CREATE USER and SHOW GRANTS. `tables`: those of the dump, with its views.
+    /// Returns the SQL that creates `grantees`, and notes about what it omits. `definitions` is
+    /// their output of SHOW CREATE USER and SHOW GRANTS. `tables` are the tables and views of the
+    /// dump.
     #[must_use]
-    pub fn statements(
+    pub fn build_statements(
         &self,
         grantees: &BTreeSet<Grantee>,
-        shown: &[String],
+        definitions: &[String],
         tables: &BTreeSet<QualifiedName>,
     ) -> (String, Vec<String>) {
         let absent = self.absent_objects(grantees, tables);
@@ -160,30 +163,32 @@ impl AccountSelection<'_> {
             .iter()
             .filter(|grantee| grantee.is_role())
             .map(|role| format!("CREATE ROLE IF NOT EXISTS {};\n", role.to_sql()));
-        let users = shown
+        let users = definitions
             .iter()
             .filter_map(|row| row.strip_prefix("CREATE USER "))
             .map(|user| format!("CREATE USER IF NOT EXISTS {user};\n"));
         // The grants of a role repeat those of its own roles.
-        let mut printed = BTreeSet::new();
-        let grants = shown
+        let mut emitted_grants = BTreeSet::new();
+        let grants = definitions
             .iter()
             .filter(is_loadable)
-            .filter(|grant| printed.insert(*grant))
+            .filter(|grant| emitted_grants.insert(*grant))
             .map(|grant| format!("{grant};\n"));
         let sql = roles.chain(users).chain(grants).collect();
 
-        let mut left_out = Vec::new();
-        if let Some(names) = name_list(absent.iter().map(ToString::to_string)) {
-            left_out.push(format!("the grants on {names}, which it does not contain"));
+        let mut omissions = Vec::new();
+        if let Some(names) = format_name_list(absent.iter().map(ToString::to_string)) {
+            omissions.push(format!("the grants on {names}, which it does not contain"));
         }
         if self.has_public_grants() {
-            left_out.push("the grants to PUBLIC".to_owned());
+            omissions.push("the grants to PUBLIC".to_owned());
         }
-        (sql, left_out)
+
+        (sql, omissions)
     }
 
-    /// A grant on a table or a routine that does not exist would end a load with an error.
+    /// Returns the tables and routines that `grantees` have grants on, but that the dump lacks.
+    /// Such a grant would make a load fail.
     fn absent_objects(
         &self,
         grantees: &BTreeSet<Grantee>,
@@ -193,11 +198,13 @@ impl AccountSelection<'_> {
             .iter()
             .filter(|(grantee, _)| grantees.contains(grantee))
             .filter_map(|(_, relation)| match relation {
-                Relation::TableAccess(table) if !tables.contains(table) => Some(table),
-                Relation::RoutineAccess(it) if !self.databases.contains(&it.database) => Some(it),
+                GranteeRelation::TableAccess(table) if !tables.contains(table) => Some(table),
+                GranteeRelation::RoutineAccess(it) if !self.databases.contains(&it.database) => {
+                    Some(it)
+                }
                 _ => None,
             })
-            .filter(|object| !is_own(&object.database))
+            .filter(|object| !is_builtin_database(&object.database))
             .cloned()
             .collect()
     }
@@ -209,8 +216,8 @@ impl AccountSelection<'_> {
     }
 }
 
-/// Adds everything that can be reached from `chosen`.
-fn follow_links<'a>(
+/// Adds to `chosen` every grantee that can be reached from it through `links`.
+fn add_reachable_grantees<'a>(
     chosen: &mut BTreeSet<Grantee>,
     links: impl Iterator<Item = (&'a Grantee, &'a Grantee)> + Clone,
 ) {
@@ -228,9 +235,9 @@ fn follow_links<'a>(
 }
 
 /// Whether a name matches a pattern of `LIKE`.
-fn is_like(name: &str, pattern: &str) -> bool {
+fn matches_like_pattern(name: &str, pattern: &str) -> bool {
     let letters: Vec<char> = name.chars().collect();
-    // The lengths of the beginnings of the name that match the pattern so far.
+    // The lengths of the prefixes of the name that match the pattern so far.
     let mut lengths = BTreeSet::from([0]);
     let mut pattern = pattern.chars();
 
@@ -251,113 +258,9 @@ fn is_like(name: &str, pattern: &str) -> bool {
             .map(|length| length + 1)
             .collect();
     }
+
     lengths.contains(&letters.len())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn grantee(name: &str) -> Grantee {
-        let (user, host) = name.split_once('@').unwrap_or((name, ""));
-        Grantee {
-            user: user.to_owned(),
-            host: host.to_owned(),
-        }
-    }
-
-    fn relations() -> Vec<(Grantee, Relation)> {
-        let existing = "root@% healthcheck@::1 repl@% app@% crm@% ann@% owner@% reader other"
-            .split(' ')
-            .map(|name| (name, Relation::Exists));
-        let related = [
-            ("root@%", Relation::GlobalAccess),
-            ("root@%", Relation::HasRole("reader".to_owned())),
-            ("app@%", Relation::DatabaseAccess("sh%".to_owned())),
-            (
-                "app@%",
-                Relation::TableAccess(QualifiedName::new("shop", "gone")),
-            ),
-            (
-                "app@%",
-                Relation::TableAccess(QualifiedName::new("shop", "orders")),
-            ),
-            ("crm@%", Relation::DatabaseAccess("crm".to_owned())),
-            ("crm@%", Relation::HasRole("other".to_owned())),
-            ("reader", Relation::DatabaseAccess("shop".to_owned())),
-            ("ann@%", Relation::HasRole("reader".to_owned())),
-            ("ann@%", Relation::HasRole("other".to_owned())),
-            ("owner@%", Relation::Defines("shop".to_owned())),
-            ("dropped@%", Relation::Defines("shop".to_owned())),
-        ];
-        existing
-            .chain(related)
-            .map(|(name, relation)| (grantee(name), relation))
-            .collect()
-    }
-
-    fn with_selection<T>(work: impl FnOnce(&AccountSelection<'_>) -> T) -> T {
-        work(&AccountSelection {
-            relations: &relations(),
-            databases: &["shop".to_owned()],
-            managed_users: &["repl".to_owned()],
-        })
-    }
-
-    #[test]
-    fn a_backup_of_one_database_has_the_accounts_that_use_it() {
-        let names = |scope| {
-            let grantees = with_selection(|selection| selection.grantees(scope));
-            name_list(grantees.iter().map(ToString::to_string))
-        };
-        assert_eq!(names(AccountScope::None), None);
-        assert_eq!(
-            names(AccountScope::All).unwrap(),
-            "ann@%, app@%, crm@%, other, owner@%, reader"
-        );
-        assert_eq!(
-            names(AccountScope::OfDatabases).unwrap(),
-            "ann@%, app@%, other, owner@%, reader"
-        );
-    }
-
-    #[test]
-    fn grants_on_absent_tables_are_left_out() {
-        let shown = [
-            "GRANT SELECT ON `shop`.`gone` TO `app`@`%`",
-            "GRANT SELECT ON `shop`.`orders` TO `app`@`%`",
-            "CREATE USER `app`@`%` IDENTIFIED BY PASSWORD '*1'",
-        ]
-        .map(str::to_owned);
-        let grantees = [grantee("app@%"), grantee("reader")].into();
-        let tables = [QualifiedName::new("shop", "orders")].into();
-
-        let (sql, left_out) = with_selection(|it| it.statements(&grantees, &shown, &tables));
-        assert_eq!(
-            sql,
-            "CREATE ROLE IF NOT EXISTS `reader`;\n\
-             CREATE USER IF NOT EXISTS `app`@`%` IDENTIFIED BY PASSWORD '*1';\n\
-             GRANT SELECT ON `shop`.`orders` TO `app`@`%`;\n"
-        );
-        assert_eq!(
-            left_out,
-            ["the grants on shop.gone, which it does not contain"]
-        );
-    }
-
-    #[test]
-    fn patterns_of_grants_are_those_of_like() {
-        for (name, pattern, expected) in [
-            ("shop", "shop", true),
-            ("shop", "%", true),
-            ("shop", "s%o%", true),
-            ("shop", "sho", false),
-            ("shop", "shop_", false),
-            ("myxdb", "my_db", true),
-            ("myxdb", r"my\_db", false),
-            ("my_db", r"my\_db", true),
-        ] {
-            assert_eq!(is_like(name, pattern), expected, "{name} {pattern}");
-        }
-    }
-}
+mod tests;

@@ -1,40 +1,56 @@
-//! The server that is dumped.
+//! Chooses the server to back up.
 
 use crate::failure::Failure;
 use crate::model::gtid::GtidList;
 use crate::model::names::Ordinal;
-use crate::model::replica::Channel;
+use crate::model::replica::ReplicationChannel;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use crate::decide::sql::{ChosenRole, On, ServerChoice, SqlEffect, choose, synced};
+use crate::decide::sql::{
+    ChosenRole, ServerChoice, ServerSelector, SqlEffect, choose_server, synced_members,
+};
 
-/// A replica if there is one, so that the primary is spared. Of a Galera cluster the last Synced member: Services that select a single one
-/// usually select the first.
+/// Chooses the server to back up: a replica if there is one, to spare the primary. In a Galera
+/// cluster it is the last Synced member, because Services that select a single member usually
+/// select the first.
 ///
 /// # Errors
-/// No server can be dumped.
-pub fn source(seen: &Snapshot, from: Option<&str>) -> Result<ServerChoice, Failure> {
-    if let Some(pod) = from {
-        return choose(seen, &On::Pod(pod.to_owned()), SqlEffect::Reads);
+/// If no server can be backed up.
+pub fn choose_backup_source(
+    snapshot: &Snapshot,
+    requested_pod: Option<&str>,
+) -> Result<ServerChoice, Failure> {
+    if let Some(pod) = requested_pod {
+        return choose_server(
+            snapshot,
+            &ServerSelector::Pod(pod.to_owned()),
+            SqlEffect::ReadsOnly,
+        );
     }
-    let replica = choose(seen, &On::Replica, SqlEffect::Reads)
+
+    let replica = choose_server(snapshot, &ServerSelector::Replica, SqlEffect::ReadsOnly)
         .ok()
-        .and_then(|_| whole_replica(seen));
-    let choice = replica.map_or_else(|| choose(seen, &On::Primary, SqlEffect::Reads), Ok)?;
-    let last = synced(seen)
+        .and_then(|_| most_current_full_replica(snapshot));
+    let choice = match replica {
+        Some(replica_choice) => replica_choice,
+        None => choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?,
+    };
+
+    let last_synced = synced_members(snapshot)
         .into_iter()
         .max()
-        .filter(|_| Topology::of(seen) == Topology::Galera);
-    Ok(last.map_or(choice, |ordinal| ServerChoice {
+        .filter(|_| Topology::from_snapshot(snapshot) == Topology::Galera);
+    Ok(last_synced.map_or(choice, |ordinal| ServerChoice {
         ordinal,
         role: ChosenRole::Synced,
     }))
 }
 
-/// The most current replica that has every row of its primary: its position says nothing about rows that a filter or a setting has skipped.
-fn whole_replica(seen: &Snapshot) -> Option<ServerChoice> {
+/// Returns the most current replica that has every row of its primary. A replica's position says
+/// nothing about rows that a filter or a setting has skipped.
+fn most_current_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
     let lag = |server: &Server| {
         server
             .channels
@@ -42,86 +58,61 @@ fn whole_replica(seen: &Snapshot) -> Option<ServerChoice> {
             .map(|channel| channel.lag_seconds.unwrap_or(u64::MAX))
             .max()
     };
-    let servers = seen
+
+    let servers = snapshot
         .members
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
-    let whole = servers.filter(|(_, server)| {
-        server.is_full_replica() && server.channels.iter().all(Channel::runs)
+    let full_replicas = servers.filter(|(_, server)| {
+        server.is_full_replica() && server.channels.iter().all(ReplicationChannel::is_running)
     });
-    let (ordinal, _) = whole.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
+    let (ordinal, _) = full_replicas.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
     Some(ServerChoice {
         ordinal,
         role: ChosenRole::Replica,
     })
 }
 
-/// What a server must have before it is dumped: everything that clients had committed when the command began.
+/// What a server must apply before it is dumped, so that it has everything that clients had
+/// committed when the command began.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Awaited {
+pub enum CatchUpTarget {
     Nothing,
-    /// Of a Galera member: what the others have committed.
-    Members,
-    /// Of a replica: this GTID position of its primary.
-    Position(GtidList),
+    /// A Galera member waits for what the other members have committed.
+    GaleraCommits,
+    /// A replica waits for this GTID position of its primary.
+    PrimaryPosition(GtidList),
 }
 
-/// What is awaited of this server: nothing if its replication has stopped, because then the user wants what it has.
+/// Returns what a server must apply before it is dumped. That is nothing if its replication has
+/// stopped, because the user then wants the data as it is.
 #[must_use]
-pub fn awaited(seen: &Snapshot, ordinal: Ordinal) -> Awaited {
-    let server = seen
+pub fn catch_up_target(snapshot: &Snapshot, ordinal: Ordinal) -> CatchUpTarget {
+    let server = snapshot
         .members
         .get(&ordinal)
         .and_then(|member| member.server.known().ok());
-    match Topology::of(seen) {
-        Topology::Galera => Awaited::Members,
+    match Topology::from_snapshot(snapshot) {
+        Topology::Galera => CatchUpTarget::GaleraCommits,
         Topology::Replication {
             primary: Primary::Pod(primary),
         } if server.is_some_and(|server| {
-            !server.channels.is_empty() && server.channels.iter().all(Channel::runs)
+            !server.channels.is_empty()
+                && server.channels.iter().all(ReplicationChannel::is_running)
         }) =>
         {
-            let primary = seen
+            let primary = snapshot
                 .members
                 .get(&primary)
                 .and_then(|member| member.server.known().ok());
             let position = primary
                 .map(|server| server.gtid.binlog_pos.clone())
                 .filter(|position| !position.is_empty());
-            position.map_or(Awaited::Nothing, Awaited::Position)
+            position.map_or(CatchUpTarget::Nothing, CatchUpTarget::PrimaryPosition)
         }
-        _ => Awaited::Nothing,
+        _ => CatchUpTarget::Nothing,
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::testing::{healthy_galera, healthy_replication, server_of};
-
-    #[test]
-    fn the_primary_is_spared() {
-        let chosen =
-            |seen: &Snapshot, from| source(seen, from).map(|choice| choice.ordinal).unwrap();
-        assert_eq!(chosen(&healthy_galera(), None), Ordinal(2));
-        let mut seen = healthy_replication();
-        assert_eq!(chosen(&seen, None), Ordinal(1));
-        assert_eq!(chosen(&seen, Some("db-0")), Ordinal(0));
-        assert_eq!(awaited(&seen, Ordinal(0)), Awaited::Nothing);
-        assert!(matches!(awaited(&seen, Ordinal(1)), Awaited::Position(_)));
-        let mut partial = seen.clone();
-        server_of(&mut partial, 1).channels[0].filters = vec!["Replicate_Do_DB: shop".to_owned()];
-        assert_eq!(chosen(&partial, None), Ordinal(2), "it lacks rows");
-        server_of(&mut partial, 2).skips_errors = vec!["slave_skip_errors: ALL".to_owned()];
-        assert_eq!(chosen(&partial, None), Ordinal(0), "both lack rows");
-        for ordinal in [1, 2] {
-            server_of(&mut seen, ordinal).channels[0].sql_running = false;
-        }
-        assert_eq!(
-            awaited(&seen, Ordinal(1)),
-            Awaited::Nothing,
-            "it would never catch up"
-        );
-        assert_eq!(chosen(&seen, None), Ordinal(0), "no replica keeps up");
-    }
-}
+mod tests;

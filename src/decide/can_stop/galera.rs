@@ -1,73 +1,98 @@
-//! Galera: the others keep the quorum, none of them is down or in a state transfer, and one can be a donor.
+//! Galera: the others keep the quorum, none of them is down or in a state transfer, and one can be
+//! a donor.
 
 use std::collections::BTreeSet;
 
-use crate::model::galera::{Component, OtherMemberKind, donors, ist_possible};
+use crate::model::galera::{Component, OtherMemberKind, donor_ordinals, is_ist_possible};
 use crate::model::names::Ordinal;
-use crate::model::position::Position;
-use crate::model::server::Galera;
+use crate::model::position::GaleraPosition;
+use crate::model::server::GaleraState;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::WsrepStatus;
 
-use super::{Case, Leave, Load, Standing, StopDecision, StopReason, StopScope, standing};
+use super::{
+    LeaveMode, ServerAvailability, StopContext, StopDecision, StopReason, StopScope, ToleratedLoad,
+    server_availability,
+};
 
 /// The default of `gcs.fc_limit`, for a server that does not report its own.
-const FC_LIMIT: u64 = 16;
-/// Write sets: as many as clients commit at one moment.
-const FEW: u64 = 4;
-/// Write sets; a choice. With the default limit, flow control lets 28 wait on each of three members, and then stops the writers. Some
-/// thirty checks of three real members under full load mostly found a handful or none, a few found 27 or 28, and one found 137.
-const BURST: u64 = 64;
+const DEFAULT_FC_LIMIT: u64 = 16;
+/// Queued write sets that are tolerated in a quiet cluster: as many as clients commit at one
+/// moment.
+const QUIET_QUEUE_LIMIT: u64 = 4;
+/// Queued write sets that are tolerated under full load; a chosen value. With the default limit,
+/// flow control lets 28 wait on each of three members, and then stops the writers. Some thirty
+/// checks of three real members under full load mostly found a handful or none, a few found 27 or
+/// 28, and one found 137.
+const BURST_QUEUE_LIMIT: u64 = 64;
 
-/// Not the ordinal of any member: stands for all votes of members that could not be queried.
-const UNASKED: Ordinal = Ordinal(u32::MAX);
+/// A placeholder ordinal that stands for the votes of all members that could not be queried.
+const UNQUERIED_VOTERS: Ordinal = Ordinal(u32::MAX);
 
-pub(super) fn decide(case: &Case, decision: &mut StopDecision) {
-    let primaries: Vec<&Component> = case.groups.primaries().collect();
+pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecision) {
+    let primaries: Vec<&Component> = context.groups.primary_components().collect();
     let component = match primaries[..] {
         [component] => component,
         [] => {
-            decision.whole.push(no_primary(case));
+            decision.cluster_reasons.push(no_primary_reason(context));
             return;
         }
         _ => {
-            decision.whole.push(StopReason::against(
+            decision.cluster_reasons.push(StopReason::against(
                 "members report different primary components: check `status` first",
             ));
             return;
         }
     };
-    decision.whole.extend(at_rest(case, component));
-    decision.whole.extend(unseen(case));
-    let inside: BTreeSet<Ordinal> = case
+
+    decision
+        .cluster_reasons
+        .extend(check_component_stable(context, component));
+    decision
+        .cluster_reasons
+        .extend(check_unresponsive_members(context));
+
+    let stopping_members: BTreeSet<Ordinal> = context
         .running
         .iter()
         .copied()
-        .filter(|ordinal| is_inside(component, *ordinal))
+        .filter(|ordinal| is_in_component(component, *ordinal))
         .collect();
-    if inside.len() > 1 {
-        let names: Vec<String> = inside.iter().map(|ordinal| case.name(*ordinal)).collect();
+    if stopping_members.len() > 1 {
+        let names: Vec<String> = stopping_members
+            .iter()
+            .map(|ordinal| context.pod_name(*ordinal))
+            .collect();
         let text = format!(
             "{} would stop at the same time: never stop two members at once, whatever the quorum",
             names.join(" and ")
         );
-        decision.whole.push(StopReason::against(text));
+        decision.cluster_reasons.push(StopReason::against(text));
     }
-    decision.whole.extend(quorum(case, component, &inside));
-    decision.whole.extend(others(case, component, &inside));
-    for ordinal in &inside {
-        let reasons = decision.pods.entry(*ordinal).or_default();
-        reasons.extend(transfer(case, *ordinal));
+
+    decision
+        .cluster_reasons
+        .extend(check_quorum(context, component, &stopping_members));
+    decision.cluster_reasons.extend(check_remaining_members(
+        context,
+        component,
+        &stopping_members,
+    ));
+
+    for ordinal in &stopping_members {
+        let reasons = decision.pod_reasons.entry(*ordinal).or_default();
+        reasons.extend(check_state_transfer(context, *ordinal));
     }
-    for ordinal in case
+    for ordinal in context
         .running
         .iter()
-        .filter(|ordinal| !inside.contains(ordinal))
+        .filter(|ordinal| !stopping_members.contains(ordinal))
     {
-        let reasons = decision.pods.entry(*ordinal).or_default();
-        reasons.extend(transfer(case, *ordinal));
-        if standing(case.seen, *ordinal) == Standing::Up
-            || standing(case.seen, *ordinal) == Standing::Quiet
+        let reasons = decision.pod_reasons.entry(*ordinal).or_default();
+        reasons.extend(check_state_transfer(context, *ordinal));
+        if server_availability(context.snapshot, *ordinal) == ServerAvailability::Responding
+            || server_availability(context.snapshot, *ordinal)
+                == ServerAvailability::NotAcceptingSql
         {
             reasons.push(StopReason::note(
                 "it is not in the primary component: the others already run without it",
@@ -76,13 +101,15 @@ pub(super) fn decide(case: &Case, decision: &mut StopDecision) {
     }
 }
 
-fn no_primary(case: &Case) -> StopReason {
-    let blind = case
-        .seen
-        .members
-        .keys()
-        .any(|ordinal| matches!(standing(case.seen, *ordinal), Standing::Unseen(_)));
-    if blind {
+fn no_primary_reason(context: &StopContext) -> StopReason {
+    let has_unqueried_member = context.snapshot.members.keys().any(|ordinal| {
+        matches!(
+            server_availability(context.snapshot, *ordinal),
+            ServerAvailability::Unknown(_)
+        )
+    });
+
+    if has_unqueried_member {
         StopReason::unknown(
             "no member that responds is in a primary component, and not all could be queried",
         )
@@ -93,75 +120,95 @@ fn no_primary(case: &Case) -> StopReason {
     }
 }
 
-fn is_inside(component: &Component, ordinal: Ordinal) -> bool {
+fn is_in_component(component: &Component, ordinal: Ordinal) -> bool {
     component.ordinals.contains(&ordinal)
         || component
-            .others
+            .other_members
             .iter()
-            .any(|other| other.who == OtherMemberKind::Unresponsive(ordinal))
+            .any(|other| other.kind == OtherMemberKind::Unresponsive(ordinal))
 }
 
-/// The group is at rest and its history is known.
-fn at_rest(case: &Case, component: &Component) -> Vec<StopReason> {
+/// Reasons against the stop if the component has a zero UUID, or its membership is being
+/// negotiated.
+fn check_component_stable(context: &StopContext, component: &Component) -> Vec<StopReason> {
     let mut reasons = Vec::new();
     if component.state_uuid.is_nil() {
         reasons.push(StopReason::against(
             "the cluster has a zero UUID: the data of its members was never compared",
         ));
     }
+
     for ordinal in &component.ordinals {
-        let Some(status) = status(case.seen, *ordinal) else {
+        let Some(status) = wsrep_status(context.snapshot, *ordinal) else {
             continue;
         };
         let state = status.evs_state.as_deref().unwrap_or("unknown");
         if state != "OPERATIONAL" {
-            let name = case.name(*ordinal);
+            let name = context.pod_name(*ordinal);
             reasons.push(StopReason::against(format!(
                 "membership is being negotiated (wsrep_evs_state {state} on {name})"
             )));
         }
     }
+
     reasons
 }
 
-/// Members that run and could not be queried may be in any state.
-fn unseen(case: &Case) -> Vec<StopReason> {
-    let tell = |ordinal: &Ordinal| {
-        let name = case.name(*ordinal);
-        match standing(case.seen, *ordinal) {
-            Standing::Unseen(why) => Some(StopReason::unknown(format!(
+/// Reasons for members that run but hang or could not be queried: they may be in any state.
+fn check_unresponsive_members(context: &StopContext) -> Vec<StopReason> {
+    let reason_for = |ordinal: &Ordinal| {
+        let name = context.pod_name(*ordinal);
+        match server_availability(context.snapshot, *ordinal) {
+            ServerAvailability::Unknown(why) => Some(StopReason::unknown(format!(
                 "{name} could not be queried: {why}"
             ))),
-            Standing::Hung => Some(StopReason::against(format!(
+            ServerAvailability::Hung => Some(StopReason::against(format!(
                 "the server of {name} hangs: the cluster is about to lose it"
             ))),
             _ => None,
         }
     };
-    case.seen.members.keys().filter_map(tell).collect()
+    context
+        .snapshot
+        .members
+        .keys()
+        .filter_map(reason_for)
+        .collect()
 }
 
-/// Whether the others are a strict majority even if the member ends without a graceful shutdown.
-fn quorum(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Option<StopReason> {
-    if inside.is_empty() {
+/// Checks that the remaining members keep a strict majority, even if a member ends without a
+/// graceful shutdown.
+fn check_quorum(
+    context: &StopContext,
+    component: &Component,
+    stopping_members: &BTreeSet<Ordinal>,
+) -> Option<StopReason> {
+    if stopping_members.is_empty() {
         return None;
     }
-    let Some(quorum) = component.quorum(case.seen) else {
+    let Some(quorum) = component.quorum(context.snapshot) else {
         return Some(StopReason::unknown(
             "no member reports the weight of the component (wsrep_cluster_weight)",
         ));
     };
-    let (total, mut lost) = (quorum.total(), inside.clone());
-    let survives = match case.stop.leave {
-        Leave::EitherWay | Leave::ToReturn => quorum.survives_loss(lost.iter().copied()),
-        Leave::Cleanly => {
-            component.members.len() > inside.len()
-                && inside.iter().all(|left| quorum.survives_leave(*left))
+
+    let total = quorum.total_weight();
+    let mut lost_members = stopping_members.clone();
+    let survives = match context.scope.leave_mode {
+        LeaveMode::PossiblyAbrupt | LeaveMode::Restart => {
+            quorum.survives_loss(lost_members.iter().copied())
+        }
+        LeaveMode::Graceful => {
+            component.member_uuids.len() > stopping_members.len()
+                && stopping_members
+                    .iter()
+                    .all(|leaving| quorum.survives_graceful_leave(*leaving))
         }
     };
+
     if !survives {
         return Some(StopReason::against(
-            if component.members.len() == inside.len() {
+            if component.member_uuids.len() == stopping_members.len() {
                 "no other member is in the primary component: clients would have no server"
                     .to_owned()
             } else {
@@ -171,90 +218,119 @@ fn quorum(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Opt
             },
         ));
     }
-    lost.insert(UNASKED);
-    if case.stop.leave == Leave::Cleanly || quorum.survives_loss(lost) {
+
+    lost_members.insert(UNQUERIED_VOTERS);
+    if context.scope.leave_mode == LeaveMode::Graceful || quorum.survives_loss(lost_members) {
         return None;
     }
-    // A member that does not respond may not vote: for some seconds a view still counts members that have died.
+
+    // A member that does not respond may not vote: for some seconds a view still counts members
+    // that have died.
     let unresponsive: Vec<Ordinal> = component
-        .others
+        .other_members
         .iter()
-        .filter_map(|other| match other.who {
-            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::Elsewhere(ordinal) => {
+        .filter_map(|other| match other.kind {
+            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
                 Some(ordinal)
             }
-            OtherMemberKind::Arbitrator | OtherMemberKind::Stranger => None,
+            OtherMemberKind::Arbitrator | OtherMemberKind::External => None,
         })
         .collect();
     if let Some(first) = unresponsive.first() {
-        let unseen = unresponsive
-            .iter()
-            .all(|ordinal| matches!(standing(case.seen, *ordinal), Standing::Unseen(_)));
+        let all_unqueried = unresponsive.iter().all(|ordinal| {
+            matches!(
+                server_availability(context.snapshot, *ordinal),
+                ServerAvailability::Unknown(_)
+            )
+        });
         let text = format!(
             "without it, the majority depends on {}, which does not respond",
-            case.name(*first)
+            context.pod_name(*first)
         );
-        return Some(if unseen {
+        return Some(if all_unqueried {
             StopReason::unknown(text)
         } else {
             StopReason::against(text)
         });
     }
-    let arbitrator = component.others.iter().any(|other| {
+
+    let has_outside_voter = component.other_members.iter().any(|other| {
         matches!(
-            other.who,
-            OtherMemberKind::Arbitrator | OtherMemberKind::Stranger
+            other.kind,
+            OtherMemberKind::Arbitrator | OtherMemberKind::External
         )
     });
-    (case.stop.nodes && arbitrator).then(|| {
-        StopReason::unknown(
+    if context.scope.includes_nodes && has_outside_voter {
+        return Some(StopReason::unknown(
             "an arbitrator outside of this StatefulSet has a vote: if it runs on the same node, the majority is lost",
-        )
-    })
+        ));
+    }
+    None
 }
 
-/// The others: all there, Synced, with little to apply; one of them can be a donor.
-fn others(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Vec<StopReason> {
+/// Checks that the remaining members are all present, Synced and not behind, and that one of them
+/// can be a donor.
+fn check_remaining_members(
+    context: &StopContext,
+    component: &Component,
+    stopping_members: &BTreeSet<Ordinal>,
+) -> Vec<StopReason> {
     let mut reasons = Vec::new();
-    if inside.is_empty() {
+    if stopping_members.is_empty() {
         return reasons;
     }
-    let leaves_synced = inside
-        .iter()
-        .any(|ordinal| status(case.seen, *ordinal).is_none_or(WsrepStatus::serves));
-    let mut donor = false;
-    for ordinal in case.others() {
-        let name = case.name(ordinal);
-        let synced = status(case.seen, ordinal)
-            .filter(|status| component.ordinals.contains(&ordinal) && status.serves());
+
+    let stops_synced_member = stopping_members.iter().any(|ordinal| {
+        wsrep_status(context.snapshot, *ordinal).is_none_or(WsrepStatus::is_serving)
+    });
+    let mut has_donor = false;
+    for ordinal in context.remaining_members() {
+        let name = context.pod_name(ordinal);
+        let synced = wsrep_status(context.snapshot, ordinal)
+            .filter(|status| component.ordinals.contains(&ordinal) && status.is_serving());
         if let Some(status) = synced {
-            donor = true;
-            reasons.extend(busy(case, ordinal, status));
-        } else if leaves_synced && case.seen.objects.stateful_set.wants(ordinal) {
-            reasons.push(StopReason::against(match standing(case.seen, ordinal) {
-                Standing::Up => format!("{name} is not Synced ({})", state(case.seen, ordinal)),
-                // `unseen` reports it.
-                Standing::Unseen(_) | Standing::Hung => continue,
-                Standing::Quiet => format!("{name} accepts no statements"),
-                Standing::Down => format!("{name} is already down"),
-            }));
+            has_donor = true;
+            reasons.extend(check_apply_queue(context, ordinal, status));
+        } else if stops_synced_member
+            && context
+                .snapshot
+                .objects
+                .stateful_set
+                .includes_ordinal(ordinal)
+        {
+            reasons.push(StopReason::against(
+                match server_availability(context.snapshot, ordinal) {
+                    ServerAvailability::Responding => format!(
+                        "{name} is not Synced ({})",
+                        state_comment(context.snapshot, ordinal)
+                    ),
+                    // `check_unresponsive_members` reports it.
+                    ServerAvailability::Unknown(_) | ServerAvailability::Hung => continue,
+                    ServerAvailability::NotAcceptingSql => format!("{name} accepts no statements"),
+                    ServerAvailability::Down => format!("{name} is already down"),
+                },
+            ));
         }
-        if case.pod(ordinal).is_some_and(|pod| pod.deletion.is_some()) {
+        if context
+            .pod(ordinal)
+            .is_some_and(|pod| pod.deletion_timestamp.is_some())
+        {
             reasons.push(StopReason::against(format!(
                 "{name} is already being stopped"
             )));
         }
     }
-    if !donor
+
+    if !has_donor
         && component
-            .others
+            .other_members
             .iter()
-            .any(|other| other.who == OtherMemberKind::Stranger)
+            .any(|other| other.kind == OtherMemberKind::External)
     {
         reasons.push(StopReason::unknown(
             "the other members are outside of this StatefulSet: check that one of them is Synced",
         ));
-    } else if !donor {
+    } else if !has_donor {
         reasons.push(StopReason::against(
             "no other member is Synced: this is the last good copy that clients can use",
         ));
@@ -262,27 +338,34 @@ fn others(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Vec
     reasons
 }
 
-/// Too much left to apply (safety D7): more than 1 % of what flow control allows, or than a handful where that is less. With the
-/// default limit of 16, 1 % would be nothing at all, which a cluster under load never reaches.
-fn busy(case: &Case, ordinal: Ordinal, status: &WsrepStatus) -> Option<StopReason> {
-    let galera = galera(case.seen, ordinal)?;
+/// A reason against the stop if a member has too much left to apply (safety D7): more than 1 % of
+/// the flow control limit, and more than a handful. With the default limit of 16, 1 % would be
+/// nothing at all, which a cluster under load never reaches.
+fn check_apply_queue(
+    context: &StopContext,
+    ordinal: Ordinal,
+    status: &WsrepStatus,
+) -> Option<StopReason> {
+    let galera = galera_state(context.snapshot, ordinal)?;
     let limit = galera
         .options
         .get("gcs.fc_limit")
         .and_then(|limit| limit.parse().ok())
-        .unwrap_or(FC_LIMIT);
-    let name = case.name(ordinal);
-    let few = match case.stop.load {
-        Load::Quiet => FEW,
-        Load::Burst => BURST,
-        Load::Any => return None,
+        .unwrap_or(DEFAULT_FC_LIMIT);
+    let name = context.pod_name(ordinal);
+
+    let tolerated_queue = match context.scope.tolerated_load {
+        ToleratedLoad::Quiet => QUIET_QUEUE_LIMIT,
+        ToleratedLoad::Burst => BURST_QUEUE_LIMIT,
+        ToleratedLoad::Any => return None,
     };
-    if status.flow_control.active && case.stop.load == Load::Quiet {
+    if status.flow_control.is_active && context.scope.tolerated_load == ToleratedLoad::Quiet {
         return Some(StopReason::against(format!(
             "writes are paused by flow control ({name})"
         )));
     }
-    (status.recv_queue > (limit / 100).max(few)).then(|| {
+
+    (status.recv_queue > (limit / 100).max(tolerated_queue)).then(|| {
         StopReason::against(format!(
             "{name} is behind in applying ({} write sets wait; flow control limit {limit})",
             status.recv_queue
@@ -290,21 +373,21 @@ fn busy(case: &Case, ordinal: Ordinal, status: &WsrepStatus) -> Option<StopReaso
     })
 }
 
-/// It sends or receives a copy.
-fn transfer(case: &Case, ordinal: Ordinal) -> Option<StopReason> {
-    if donors(case.seen).contains(&ordinal) {
+/// A reason against the stop if the member is the donor or joiner of a state transfer.
+fn check_state_transfer(context: &StopContext, ordinal: Ordinal) -> Option<StopReason> {
+    if donor_ordinals(context.snapshot).contains(&ordinal) {
         return Some(StopReason::against(
             "it is a donor: the member that receives its data would have to start again",
         ));
     }
-    let markers = || {
-        let files = case.member(ordinal)?.files.known().ok()?;
-        files
-            .transfer_markers
-            .first()
-            .filter(|_| standing(case.seen, ordinal) == Standing::Quiet)
+
+    let transfer_marker = || {
+        let files = context.member(ordinal)?.files.known().ok()?;
+        files.transfer_markers.first().filter(|_| {
+            server_availability(context.snapshot, ordinal) == ServerAvailability::NotAcceptingSql
+        })
     };
-    if case.groups.joiners(case.seen).contains(&ordinal) || markers().is_some() {
+    if context.groups.joiners(context.snapshot).contains(&ordinal) || transfer_marker().is_some() {
         return Some(StopReason::against(
             "it is a joiner: its copy would remain incomplete",
         ));
@@ -312,44 +395,56 @@ fn transfer(case: &Case, ordinal: Ordinal) -> Option<StopReason> {
     None
 }
 
-/// How it will return, from two checks: by IST while the donors still have the write sets that it lacks, else by SST.
-pub(super) fn reach_in_time(
+/// Notes on how each member would rejoin, from two checks: by IST while the donors still have the
+/// write sets that it lacks, else by SST.
+pub(super) fn rejoin_notes(
     first: &Snapshot,
     second: &Snapshot,
-    stop: &StopScope,
+    scope: &StopScope,
 ) -> Vec<StopReason> {
-    let tell = |ordinal: &Ordinal| {
+    let note_for = |ordinal: &Ordinal| {
         let name = second.pod_name(*ordinal);
-        let own = status(second, *ordinal)?;
+        let own_status = wsrep_status(second, *ordinal)?;
         let donors = second
             .members
             .keys()
-            .filter(|other| !stop.ordinals.contains(other));
-        let donors =
-            donors.filter_map(|other| status(second, *other).filter(|status| status.serves()));
+            .filter(|other| !scope.ordinals.contains(other));
+        let donors = donors
+            .filter_map(|other| wsrep_status(second, *other).filter(|status| status.is_serving()));
         let donors: Vec<&WsrepStatus> = donors.collect();
-        // While clients write, each one reports another moment: the one that was queried last is not ahead of the others.
+
+        // While clients write, each one reports another moment: the one that was queried last is
+        // not ahead of the others.
         let newest = donors.iter().filter_map(|donor| donor.last_committed).max();
-        let position = Position {
-            uuid: own.local_state_uuid,
-            seqno: own.last_committed.min(newest),
+        let position = GaleraPosition {
+            uuid: own_status.local_state_uuid,
+            seqno: own_status.last_committed.min(newest),
             gtid: None,
         };
-        let reach = donors
+
+        let ist_donors = donors
             .into_iter()
-            .filter(|donor| ist_possible(&position, donor) == Some(true));
-        let reach = reach
-            .filter_map(|donor| Some(own.last_committed?.saturating_sub(donor.cached_downto?) + 1))
+            .filter(|donor| is_ist_possible(&position, donor) == Some(true));
+        let cached_write_sets = ist_donors
+            .filter_map(|donor| {
+                Some(
+                    own_status
+                        .last_committed?
+                        .saturating_sub(donor.cached_downto?)
+                        + 1,
+                )
+            })
             .max();
-        let Some(reach) = reach else {
+        let Some(cached_write_sets) = cached_write_sets else {
             return Some(StopReason::note(format!(
                 "{name} would return by a full state transfer (SST): no donor has the write sets that it will lack"
             )));
         };
-        let before = status(first, *ordinal)?.last_committed?;
-        let written = own.last_committed?.saturating_sub(before);
+
+        let before = wsrep_status(first, *ordinal)?.last_committed?;
+        let written = own_status.last_committed?.saturating_sub(before);
         let millis =
-            u64::try_from(second.taken.duration_since(first.taken).as_millis()).unwrap_or(0);
+            u64::try_from(second.taken_at.duration_since(first.taken_at).as_millis()).unwrap_or(0);
         let rate = match written
             .checked_mul(60_000)
             .and_then(|written| written.checked_div(millis))
@@ -357,19 +452,21 @@ pub(super) fn reach_in_time(
             Some(0) | None => "nothing is written now".to_owned(),
             Some(per_minute) => format!("{per_minute} are written per minute now"),
         };
+
         Some(StopReason::note(format!(
-            "{name} returns by IST while the donors keep the write sets that it lacks: they keep the last {reach}, and {rate}"
+            "{name} returns by IST while the donors keep the write sets that it lacks: they keep the last {cached_write_sets}, and {rate}"
         )))
     };
-    stop.ordinals.iter().filter_map(tell).collect()
+    scope.ordinals.iter().filter_map(note_for).collect()
 }
 
-fn state(seen: &Snapshot, ordinal: Ordinal) -> &str {
-    status(seen, ordinal).map_or("no Galera", |status| status.state_comment.as_str())
+fn state_comment(snapshot: &Snapshot, ordinal: Ordinal) -> &str {
+    wsrep_status(snapshot, ordinal).map_or("no Galera", |status| status.state_comment.as_str())
 }
 
-fn galera(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
-    seen.members
+fn galera_state(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&GaleraState> {
+    snapshot
+        .members
         .get(&ordinal)?
         .server
         .known()
@@ -378,6 +475,6 @@ fn galera(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
         .as_ref()
 }
 
-fn status(seen: &Snapshot, ordinal: Ordinal) -> Option<&WsrepStatus> {
-    galera(seen, ordinal).map(|galera| &galera.status)
+fn wsrep_status(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&WsrepStatus> {
+    galera_state(snapshot, ordinal).map(|galera| &galera.status)
 }

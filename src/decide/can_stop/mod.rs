@@ -1,7 +1,8 @@
 //! Whether pods can be stopped now without harm to their cluster (safety D1, D2, D7, B11).
 //!
-//! A pod can be stopped if the cluster continues without it even without a graceful shutdown, if no other server depends on it now,
-//! and if it can return. If a required fact is unknown, the answer is not yes.
+//! A pod can be stopped if the cluster continues without it even without a graceful shutdown, if no
+//! other server depends on it now, and if it can return. If a required fact is unknown, the answer
+//! is not yes.
 
 mod galera;
 mod replication;
@@ -10,62 +11,68 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::disruption::{Budget, LocalVolume};
+use crate::model::disruption::{DisruptionBudget, LocalVolume};
 use crate::model::fact::Fact;
-use crate::model::galera::Groups;
+use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::{Pod, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
 
-use super::exit::{Standing, standing};
-use super::settled::settled;
+use super::exit::{ServerAvailability, server_availability};
+use super::stability::compare_checks;
 
-/// What is to stop of one cluster.
+/// The pods of one cluster that are to be stopped, and the conditions of the stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StopScope {
     pub ordinals: BTreeSet<Ordinal>,
-    /// Their nodes stop, too: volumes on local disks are unavailable, and lost if the node does not return.
-    pub nodes: bool,
-    pub load: Load,
-    pub leave: Leave,
+    /// Whether the nodes of the pods stop too. Volumes on local disks are then unavailable, and
+    /// lost if the node does not return.
+    pub includes_nodes: bool,
+    pub tolerated_load: ToleratedLoad,
+    pub leave_mode: LeaveMode,
 }
 
 /// How a member leaves its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leave {
+pub enum LeaveMode {
     /// With or without a graceful shutdown: the others must keep the majority either way.
-    EitherWay,
-    /// By a graceful shutdown: without one the others would lose the majority. Otherwise no member of two could leave.
-    Cleanly,
-    /// It is restarted and returns at once: servers that replicate from it then continue. Irrelevant to a Galera cluster.
-    ToReturn,
+    PossiblyAbrupt,
+    /// By a graceful shutdown, without which the others would lose the majority. This lets a member
+    /// of a cluster of two leave.
+    Graceful,
+    /// The member is restarted and returns at once, so servers that replicate from it continue.
+    /// Irrelevant to a Galera cluster.
+    Restart,
 }
 
-/// How busy the others may be (safety D7). No acknowledged row depends on it: a write set that waits has been delivered.
+/// How busy the remaining members may be (safety D7). No acknowledged row depends on this: a queued
+/// write set has already been delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Load {
-    /// For a caller that can choose another moment.
+pub enum ToleratedLoad {
+    /// Almost no queued write sets. For a caller that can choose another moment.
     Quiet,
     /// As busy as a cluster under full load always is.
     Burst,
-    /// It is too late to choose.
+    /// Any load is accepted, because it is too late to choose another moment.
     Any,
 }
 
-/// Optional information about the pods. Without it there are fewer notes, but the answer is the same.
+/// Optional information about the pods. Without it there are fewer notes, but the answer is the
+/// same.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodContext {
-    pub budgets: Fact<Vec<Budget>>,
-    /// Of the PVCs of the pods that are to stop.
-    pub volumes: Fact<Vec<LocalVolume>>,
+    pub budgets: Fact<Vec<DisruptionBudget>>,
+    /// The local volumes behind the PVCs of the pods that are to stop.
+    pub local_volumes: Fact<Vec<LocalVolume>>,
 }
 
 /// From harmless to serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum Answer {
+#[cfg_attr(test, schemars(rename = "Answer"))]
+pub enum StopAnswer {
     Yes,
     /// A required fact is unknown.
     Unknown,
@@ -76,7 +83,8 @@ pub enum Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum Weight {
+#[cfg_attr(test, schemars(rename = "Weight"))]
+pub enum ReasonWeight {
     /// A note.
     Note,
     /// Required for a yes, and unknown.
@@ -85,221 +93,242 @@ pub enum Weight {
     Against,
 }
 
-/// One reason, as a sentence.
+/// A sentence that bears on whether a pod can be stopped, with its weight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StopReason {
-    pub weight: Weight,
+    pub weight: ReasonWeight,
     pub text: String,
 }
 
 impl StopReason {
     fn against(text: impl Into<String>) -> Self {
         Self {
-            weight: Weight::Against,
+            weight: ReasonWeight::Against,
             text: text.into(),
         }
     }
 
     fn unknown(text: impl Into<String>) -> Self {
         Self {
-            weight: Weight::Unknown,
+            weight: ReasonWeight::Unknown,
             text: text.into(),
         }
     }
 
     fn note(text: impl Into<String>) -> Self {
         Self {
-            weight: Weight::Note,
+            weight: ReasonWeight::Note,
             text: text.into(),
         }
     }
 }
 
-/// The decision about one cluster.
+/// The reasons that decide whether the pods of one cluster can be stopped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StopDecision {
-    /// About the whole cluster.
-    pub whole: Vec<StopReason>,
-    /// About each pod that is to stop.
-    pub pods: BTreeMap<Ordinal, Vec<StopReason>>,
+    /// The reasons that concern the whole cluster.
+    pub cluster_reasons: Vec<StopReason>,
+    /// The reasons that concern each pod that is to stop.
+    pub pod_reasons: BTreeMap<Ordinal, Vec<StopReason>>,
 }
 
 impl StopDecision {
-    /// Yes only if nothing speaks against it, and every required fact is known.
+    /// The overall answer: yes only if no reason is against the stop and every required fact is
+    /// known.
     #[must_use]
-    pub fn answer(&self) -> Answer {
-        answer(self.whole.iter().chain(self.pods.values().flatten()))
+    pub fn answer(&self) -> StopAnswer {
+        answer_from_reasons(
+            self.cluster_reasons
+                .iter()
+                .chain(self.pod_reasons.values().flatten()),
+        )
     }
 
-    /// The answer for one pod: what is about the cluster is about every pod.
+    /// The answer for one pod, from its own reasons and those of the whole cluster.
     #[must_use]
-    pub fn answer_of(&self, ordinal: Ordinal) -> Answer {
-        answer(
-            self.whole
+    pub fn answer_for_pod(&self, ordinal: Ordinal) -> StopAnswer {
+        answer_from_reasons(
+            self.cluster_reasons
                 .iter()
-                .chain(self.pods.get(&ordinal).into_iter().flatten()),
+                .chain(self.pod_reasons.get(&ordinal).into_iter().flatten()),
         )
     }
 }
 
-fn answer<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> Answer {
+fn answer_from_reasons<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> StopAnswer {
     match reasons.map(|reason| reason.weight).max() {
-        Some(Weight::Against) => Answer::No,
-        Some(Weight::Unknown) => Answer::Unknown,
-        Some(Weight::Note) | None => Answer::Yes,
+        Some(ReasonWeight::Against) => StopAnswer::No,
+        Some(ReasonWeight::Unknown) => StopAnswer::Unknown,
+        Some(ReasonWeight::Note) | None => StopAnswer::Yes,
     }
 }
 
-/// Decides by one check. A yes requires a second one: see [`confirmed`].
+/// Decides from one check whether the pods can be stopped. A yes requires a second check: see
+/// [`can_stop_confirmed`].
 #[must_use]
-pub fn can_stop(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopDecision {
-    let case = Case::new(seen, stop);
+pub fn decide_stop(
+    snapshot: &Snapshot,
+    scope: &StopScope,
+    pod_context: &PodContext,
+) -> StopDecision {
+    let context = StopContext::new(snapshot, scope);
     let mut decision = StopDecision {
-        whole: Vec::new(),
-        pods: stop
+        cluster_reasons: Vec::new(),
+        pod_reasons: scope
             .ordinals
             .iter()
             .map(|ordinal| (*ordinal, Vec::new()))
             .collect(),
     };
-    if case.running.is_empty() {
-        for (ordinal, reasons) in &mut decision.pods {
+
+    if context.running.is_empty() {
+        for (ordinal, reasons) in &mut decision.pod_reasons {
             reasons.push(StopReason::note(
                 "it is already down: stopping it changes nothing",
             ));
-            reasons.extend(doomed_claim(seen, *ordinal));
+            reasons.extend(check_terminating_claim(snapshot, *ordinal));
         }
         return decision;
     }
-    decision.whole.extend(rollout(seen));
-    match &case.topology {
-        Topology::Galera => galera::decide(&case, &mut decision),
-        Topology::Replication { primary } => replication::decide(&case, primary, &mut decision),
+
+    decision.cluster_reasons.extend(check_rollout(snapshot));
+    match &context.topology {
+        Topology::Galera => galera::add_galera_reasons(&context, &mut decision),
+        Topology::Replication { primary } => {
+            replication::add_replication_reasons(&context, primary, &mut decision);
+        }
         Topology::Single => {
-            decision.whole.push(StopReason::against(
+            decision.cluster_reasons.push(StopReason::against(
                 "it is the only server: while it is down, clients cannot connect",
             ));
         }
         Topology::Independent => {
-            decision.whole.push(StopReason::against(
+            decision.cluster_reasons.push(StopReason::against(
                 "the servers do not replicate: no other server has the data of this one",
             ));
         }
         Topology::Unknown { .. } => {
-            decision.whole.push(StopReason::unknown(
+            decision.cluster_reasons.push(StopReason::unknown(
                 "too few servers respond to tell what kind of cluster this is",
             ));
         }
     }
-    for (ordinal, reasons) in &mut decision.pods {
-        if !case.running.contains(ordinal) {
+
+    for (ordinal, reasons) in &mut decision.pod_reasons {
+        if !context.running.contains(ordinal) {
             reasons.push(StopReason::note(
                 "it is already down: stopping it changes nothing",
             ));
         } else {
-            reasons.extend(volume(&case, *ordinal, beside));
-            reasons.extend(switches(seen, *ordinal));
-            reasons.extend(budgets(seen, *ordinal, beside));
+            reasons.extend(check_storage(&context, *ordinal, pod_context));
+            reasons.extend(check_bootstrap_switches(snapshot, *ordinal));
+            reasons.extend(check_disruption_budgets(snapshot, *ordinal, pod_context));
         }
-        reasons.extend(doomed_claim(seen, *ordinal));
+        reasons.extend(check_terminating_claim(snapshot, *ordinal));
     }
+
     decision
 }
 
-/// Decides by two checks at least eight seconds apart (safety G1, D7): both must allow it, and nothing may have changed.
+/// Decides from two checks at least eight seconds apart (safety G1, D7): both must allow the stop,
+/// and nothing may have changed.
 #[must_use]
-pub fn confirmed(
+pub fn can_stop_confirmed(
     first: &Snapshot,
     second: &Snapshot,
-    stop: &StopScope,
-    beside: &PodContext,
+    scope: &StopScope,
+    pod_context: &PodContext,
 ) -> StopDecision {
-    let mut decision = can_stop(second, stop, beside);
-    let before = can_stop(first, stop, beside);
-    let spoke = |reason: &StopReason| reason.weight == Weight::Against;
-    decision.whole.extend(
-        before
-            .whole
+    let mut decision = decide_stop(second, scope, pod_context);
+    let first_decision = decide_stop(first, scope, pod_context);
+    let is_against = |reason: &StopReason| reason.weight == ReasonWeight::Against;
+    decision.cluster_reasons.extend(
+        first_decision
+            .cluster_reasons
             .into_iter()
-            .chain(before.pods.into_values().flatten())
-            .filter(spoke),
+            .chain(first_decision.pod_reasons.into_values().flatten())
+            .filter(is_against),
     );
-    let settlement = settled(first, second);
+
+    let comparison = compare_checks(first, second);
     decision
-        .whole
-        .extend(settlement.too_soon.map(StopReason::unknown));
-    decision.whole.extend(
-        settlement
-            .moved
+        .cluster_reasons
+        .extend(comparison.short_interval.map(StopReason::unknown));
+    decision.cluster_reasons.extend(
+        comparison
+            .changes
             .into_iter()
-            .map(|moved| StopReason::against(format!("the cluster is changing: {moved}"))),
+            .map(|change| StopReason::against(format!("the cluster is changing: {change}"))),
     );
     decision
-        .whole
-        .extend(galera::reach_in_time(first, second, stop));
-    let mut seen = BTreeSet::new();
+        .cluster_reasons
+        .extend(galera::rejoin_notes(first, second, scope));
+
+    let mut reported_texts = BTreeSet::new();
     decision
-        .whole
-        .retain(|reason| seen.insert(reason.text.clone()));
+        .cluster_reasons
+        .retain(|reason| reported_texts.insert(reason.text.clone()));
     decision
 }
 
-/// One check of the cluster, and what follows from it before any rule.
-struct Case<'a> {
-    seen: &'a Snapshot,
-    stop: &'a StopScope,
+/// A snapshot and the requested stop, with the facts that all checks derive from them.
+struct StopContext<'a> {
+    snapshot: &'a Snapshot,
+    scope: &'a StopScope,
     topology: Topology,
-    groups: Groups,
+    groups: GaleraComponents,
     /// The pods to stop in which a server runs, or may run.
     running: BTreeSet<Ordinal>,
 }
 
-impl<'a> Case<'a> {
-    fn new(seen: &'a Snapshot, stop: &'a StopScope) -> Self {
-        let running = stop
+impl<'a> StopContext<'a> {
+    fn new(snapshot: &'a Snapshot, scope: &'a StopScope) -> Self {
+        let running = scope
             .ordinals
             .iter()
             .copied()
-            .filter(|ordinal| standing(seen, *ordinal) != Standing::Down)
+            .filter(|ordinal| server_availability(snapshot, *ordinal) != ServerAvailability::Down)
             .collect();
         Self {
-            seen,
-            stop,
-            topology: Topology::of(seen),
-            groups: Groups::of(seen),
+            snapshot,
+            scope,
+            topology: Topology::from_snapshot(snapshot),
+            groups: GaleraComponents::from_snapshot(snapshot),
             running,
         }
     }
 
-    fn name(&self, ordinal: Ordinal) -> String {
-        self.seen.pod_name(ordinal)
+    fn pod_name(&self, ordinal: Ordinal) -> String {
+        self.snapshot.pod_name(ordinal)
     }
 
     fn member(&self, ordinal: Ordinal) -> Option<&'a Member> {
-        self.seen.members.get(&ordinal)
+        self.snapshot.members.get(&ordinal)
     }
 
     fn pod(&self, ordinal: Ordinal) -> Option<&'a Pod> {
         self.member(ordinal)?.pod.as_ref()
     }
 
-    /// The other members: every ordinal that the StatefulSet has, or that has a pod, and that is not to stop.
-    fn others(&self) -> BTreeSet<Ordinal> {
+    /// The other members: every ordinal that the StatefulSet has, or that has a pod, and that is
+    /// not to stop.
+    fn remaining_members(&self) -> BTreeSet<Ordinal> {
         let all = self
-            .seen
+            .snapshot
             .objects
             .stateful_set
-            .wanted()
-            .chain(self.seen.members.keys().copied());
-        all.filter(|ordinal| !self.stop.ordinals.contains(ordinal))
+            .desired_ordinals()
+            .chain(self.snapshot.members.keys().copied());
+        all.filter(|ordinal| !self.scope.ordinals.contains(ordinal))
             .collect()
     }
 }
 
-/// The controller is restarting pods itself: the next one may be one of the others.
-fn rollout(seen: &Snapshot) -> Option<StopReason> {
-    let set = &seen.objects.stateful_set;
-    if set.deletion.is_some() {
+/// A reason against the stop if the StatefulSet controller may stop pods itself: the next one may
+/// be a remaining member.
+fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
+    let set = &snapshot.objects.stateful_set;
+    if set.deletion_timestamp.is_some() {
         return Some(StopReason::against("the StatefulSet is being deleted"));
     }
     if set.observed_generation < set.generation {
@@ -307,52 +336,72 @@ fn rollout(seen: &Snapshot) -> Option<StopReason> {
             "the StatefulSet controller has not processed the last change yet",
         ));
     }
+
     let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else {
         return None;
     };
-    let due = |(ordinal, member): (Ordinal, &Member)| {
-        let old = member
+    let pod_if_outdated = |(ordinal, member): (Ordinal, &Member)| {
+        let is_outdated = member
             .pod
             .as_ref()?
             .revision
             .as_ref()
             .is_some_and(|revision| *revision != set.update_revision);
-        (old && ordinal.0 >= set.start.saturating_add(partition)).then(|| seen.pod_name(ordinal))
+        (is_outdated && ordinal.0 >= set.start_ordinal.saturating_add(partition))
+            .then(|| snapshot.pod_name(ordinal))
     };
-    let due: Vec<String> = seen.expected().filter_map(due).collect();
-    (!due.is_empty()).then(|| {
+    let outdated_pods: Vec<String> = snapshot
+        .expected_members()
+        .filter_map(pod_if_outdated)
+        .collect();
+    (!outdated_pods.is_empty()).then(|| {
         StopReason::against(format!(
             "a rollout is in progress, and will restart {}",
-            due.join(", ")
+            outdated_pods.join(", ")
         ))
     })
 }
 
-/// Where its data is stored.
-fn volume(case: &Case, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason> {
-    let (seen, mut reasons) = (case.seen, Vec::new());
-    let lost = seen.lost_with_pod(ordinal);
-    reasons.extend(lost.map(|folder| {
-        StopReason::against(format!("its {} is on {}", folder.contents, folder.medium))
-    }));
-    let Some(pod) = case.pod(ordinal) else {
+/// The reasons that follow from where the pod stores its data: ephemeral storage, a local volume, a
+/// cordoned node.
+fn check_storage(
+    context: &StopContext,
+    ordinal: Ordinal,
+    pod_context: &PodContext,
+) -> Vec<StopReason> {
+    let snapshot = context.snapshot;
+    let mut reasons = Vec::new();
+    if let Some(folder) = snapshot.folder_lost_with_pod(ordinal) {
+        reasons.push(StopReason::against(format!(
+            "its {} is on {}",
+            folder.contents, folder.medium
+        )));
+    }
+
+    let Some(pod) = context.pod(ordinal) else {
         return reasons;
     };
-    let claims = seen
+
+    let claims = snapshot
         .objects
         .claims
         .known()
         .into_iter()
         .flatten()
-        .filter(|claim| pod.claims.contains(&claim.name));
-    let volumes: BTreeSet<&String> = claims.filter_map(|claim| claim.volume.as_ref()).collect();
-    match &beside.volumes {
+        .filter(|claim| pod.claim_names.contains(&claim.name));
+    let volume_names: BTreeSet<&String> = claims
+        .filter_map(|claim| claim.volume_name.as_ref())
+        .collect();
+    match &pod_context.local_volumes {
         Fact::Known(local) => {
-            let local = local.iter().find(|volume| volumes.contains(&volume.name));
+            let local = local
+                .iter()
+                .find(|volume| volume_names.contains(&volume.name));
             let node = pod.node.as_deref().unwrap_or("its node");
             reasons.extend(local.map(|volume| {
-                let (name, kind) = (&volume.name, &volume.kind);
-                StopReason::note(if case.stop.nodes {
+                let name = &volume.name;
+                let kind = &volume.kind;
+                StopReason::note(if context.scope.includes_nodes {
                     format!("its volume {name} ({kind}) is on {node}: if the node does not return, this copy is lost")
                 } else {
                     format!("its volume {name} ({kind}) is on {node}: the pod can run only there")
@@ -363,55 +412,64 @@ fn volume(case: &Case, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason>
             "? whether its volume exists only on its node: {why}"
         ))),
     }
-    let cordoned = seen
+
+    let cordoned = snapshot
         .objects
         .nodes
         .known()
         .into_iter()
         .flatten()
-        .find(|node| Some(&node.name) == pod.node.as_ref() && node.cordoned);
-    reasons.extend(cordoned.map(|node| {
-        StopReason::note(format!(
+        .find(|node| Some(&node.name) == pod.node.as_ref() && node.is_cordoned);
+    if let Some(node) = cordoned {
+        reasons.push(StopReason::note(format!(
             "{} is cordoned: the pod cannot return to it now",
             node.name
-        ))
-    }));
+        )));
+    }
     reasons
 }
 
-/// A PVC that is deleted as soon as its pod stops (safety B11).
-fn doomed_claim(seen: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
-    let pod = seen.members.get(&ordinal)?.pod.as_ref()?;
-    let claims = seen.objects.claims.known().ok()?;
-    let doomed = claims
-        .iter()
-        .find(|claim| pod.claims.contains(&claim.name) && claim.deletion.is_some())?;
+/// A reason against the stop if a PVC of the pod would be deleted as soon as the pod stops (safety
+/// B11).
+fn check_terminating_claim(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
+    let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;
+    let claims = snapshot.objects.claims.known().ok()?;
+    let terminating = claims.iter().find(|claim| {
+        pod.claim_names.contains(&claim.name) && claim.deletion_timestamp.is_some()
+    })?;
     Some(StopReason::against(format!(
         "its PVC {} is being deleted: the data is deleted when the pod stops",
-        doomed.name
+        terminating.name
     )))
 }
 
-/// A switch that makes the next start of this pod bootstrap a cluster of its own.
-fn switches(seen: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
-    let files = seen.members.get(&ordinal)?.files.known().ok();
-    // The running server's own flag was its start script's choice for that start; what is in files and template counts next time.
-    let lasting = |switch: &&String| !switch.starts_with("flag ");
-    let own = files
+/// A reason against the stop if a setting makes the next start of this pod bootstrap a cluster of
+/// its own.
+fn check_bootstrap_switches(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
+    let files = snapshot.members.get(&ordinal)?.files.known().ok();
+    // A flag of the running server was chosen by its start script for that start only. Files and
+    // the pod template decide the next start.
+    let is_persistent = |switch: &&String| !switch.starts_with("flag ");
+    let pod_switches = files
         .into_iter()
         .flat_map(|disk| &disk.bootstrap_switches)
-        .filter(lasting);
-    let switch = own
-        .chain(&seen.objects.stateful_set.layout.bootstrap_switches)
+        .filter(is_persistent);
+    let switch = pod_switches
+        .chain(&snapshot.objects.stateful_set.layout.bootstrap_switches)
         .next()?;
+
     Some(StopReason::against(format!(
         "its next start would bootstrap a cluster of its own ({switch})"
     )))
 }
 
-fn budgets(seen: &Snapshot, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason> {
-    let name = seen.pod_name(ordinal);
-    let budgets = match &beside.budgets {
+fn check_disruption_budgets(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    pod_context: &PodContext,
+) -> Vec<StopReason> {
+    let name = snapshot.pod_name(ordinal);
+    let budgets = match &pod_context.budgets {
         Fact::Known(budgets) => budgets,
         Fact::Unknown(why) => {
             return vec![StopReason::note(format!(
@@ -419,32 +477,41 @@ fn budgets(seen: &Snapshot, ordinal: Ordinal, beside: &PodContext) -> Vec<StopRe
             ))];
         }
     };
-    let own: Vec<&Budget> = budgets
+
+    let matching_budgets: Vec<&DisruptionBudget> = budgets
         .iter()
-        .filter(|budget| budget.namespace == seen.target.namespace && budget.pods.contains(&name))
+        .filter(|budget| {
+            budget.namespace == snapshot.target.namespace && budget.pods.contains(&name)
+        })
         .collect();
-    let told = |budget: &&Budget| match (budget.current, budget.allowed) {
-        (true, 0) => Some(StopReason::against(format!(
-            "PodDisruptionBudget {} allows no disruption now",
-            budget.name
-        ))),
-        (true, _) => None,
-        (false, _) => Some(StopReason::note(format!(
-            "? PodDisruptionBudget {} was changed and has not been evaluated yet",
-            budget.name
-        ))),
-    };
-    if own.is_empty() {
+    let budget_reason =
+        |budget: &&DisruptionBudget| match (budget.is_current, budget.disruptions_allowed) {
+            (true, 0) => Some(StopReason::against(format!(
+                "PodDisruptionBudget {} allows no disruption now",
+                budget.name
+            ))),
+            (true, _) => None,
+            (false, _) => Some(StopReason::note(format!(
+                "? PodDisruptionBudget {} was changed and has not been evaluated yet",
+                budget.name
+            ))),
+        };
+
+    if matching_budgets.is_empty() {
         return vec![StopReason::note(
             "no PodDisruptionBudget selects it: Kubernetes would evict it at any time",
         )];
     }
-    let several = (own.len() > 1).then(|| {
-        let names: Vec<&str> = own.iter().map(|budget| budget.name.as_str()).collect();
-        StopReason::against(format!(
-            "several PodDisruptionBudgets select it ({}): Kubernetes does not evict such a pod, and a drain fails",
-            names.join(", ")
-        ))
-    });
-    own.iter().filter_map(told).chain(several).collect()
+    let mut reasons: Vec<StopReason> = matching_budgets.iter().filter_map(budget_reason).collect();
+    if matching_budgets.len() > 1 {
+        let names: Vec<&str> = matching_budgets
+            .iter()
+            .map(|budget| budget.name.as_str())
+            .collect();
+        reasons.push(StopReason::against(format!(
+        "several PodDisruptionBudgets select it ({}): Kubernetes does not evict such a pod, and a drain fails",
+        names.join(", ")
+    )));
+    }
+    reasons
 }

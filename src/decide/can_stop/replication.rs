@@ -1,106 +1,128 @@
-//! Replication: never the primary, never a server that others replicate from, never the last replica that replicates.
+//! Replication: never the primary, never a server that others replicate from, never the last
+//! replica that replicates.
 
 use crate::model::names::Ordinal;
-use crate::model::replica::Channel;
+use crate::model::replica::ReplicationChannel;
+use crate::model::replication_source::{
+    ReplicationSource, external_replica_count, resolve_channel_source,
+};
 use crate::model::server::Server;
-use crate::model::source::{Source, replicas_elsewhere, source_of};
 use crate::model::topology::Primary;
 
-use super::{Case, Leave, Standing, StopDecision, StopReason, standing};
+use super::{
+    LeaveMode, ServerAvailability, StopContext, StopDecision, StopReason, server_availability,
+};
 
-const MAY_BE_PRIMARY: &str =
+const MAY_BE_PRIMARY_MESSAGE: &str =
     "it accepts writes and replicates from no other server: it may be a primary itself";
 
-pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut StopDecision) {
+pub(super) fn add_replication_reasons(
+    context: &StopContext,
+    primary: &Primary,
+    decision: &mut StopDecision,
+) {
     let primary = match primary {
         Primary::Pod(primary) => Some(*primary),
         Primary::Outside { host, port } => {
-            decision.whole.push(StopReason::note(format!(
+            decision.cluster_reasons.push(StopReason::note(format!(
                 "the primary is {host}:{port}, outside of this StatefulSet"
             )));
             None
         }
-        Primary::Several(_) | Primary::Unclear => {
-            decision.whole.push(StopReason::unknown(
+        Primary::Ambiguous(_) | Primary::Unclear => {
+            decision.cluster_reasons.push(StopReason::unknown(
                 "it is unknown which server is the primary",
             ));
-            for ordinal in &case.running {
-                let reasons = decision.pods.entry(*ordinal).or_default();
-                reasons.extend(depending(case, *ordinal));
-                if server(case, *ordinal).is_some_and(|own| !own.read_only && !follows(own)) {
-                    reasons.push(StopReason::against(MAY_BE_PRIMARY));
+            for ordinal in &context.running {
+                let reasons = decision.pod_reasons.entry(*ordinal).or_default();
+                reasons.extend(check_dependent_replicas(context, *ordinal));
+                if responding_server(context, *ordinal)
+                    .is_some_and(|own_server| !own_server.read_only && !is_replicating(own_server))
+                {
+                    reasons.push(StopReason::against(MAY_BE_PRIMARY_MESSAGE));
                 }
             }
             return;
         }
     };
-    let unseen =
-        case.seen
-            .members
-            .keys()
-            .filter_map(|ordinal| match standing(case.seen, *ordinal) {
-                Standing::Unseen(why) => Some(StopReason::unknown(format!(
+
+    let unqueried =
+        context.snapshot.members.keys().filter_map(|ordinal| {
+            match server_availability(context.snapshot, *ordinal) {
+                ServerAvailability::Unknown(why) => Some(StopReason::unknown(format!(
                     "{} could not be queried: {why}",
-                    case.name(*ordinal)
+                    context.pod_name(*ordinal)
                 ))),
                 _ => None,
-            });
-    decision.whole.extend(unseen);
-    // One that never has all rows is no second copy, as if there were none.
+            }
+        });
+    decision.cluster_reasons.extend(unqueried);
+
+    // A replica that never has all rows does not count as a second copy.
     let is_copy = |ordinal: &Ordinal| {
-        server(case, *ordinal)
+        responding_server(context, *ordinal)
             .is_none_or(|server| server.channels.is_empty() || server.is_full_replica())
     };
-    let others: Vec<Ordinal> = case
-        .others()
+    let other_copies: Vec<Ordinal> = context
+        .remaining_members()
         .into_iter()
         .filter(|ordinal| Some(*ordinal) != primary && is_copy(ordinal))
         .collect();
-    let following = others
+    let replicating_count = other_copies
         .iter()
-        .filter(|ordinal| server(case, **ordinal).is_some_and(follows))
+        .filter(|ordinal| responding_server(context, **ordinal).is_some_and(is_replicating))
         .count();
-    let down = primary.filter(|ordinal| {
+    let down_primary = primary.filter(|ordinal| {
         matches!(
-            standing(case.seen, *ordinal),
-            Standing::Down | Standing::Quiet | Standing::Hung
+            server_availability(context.snapshot, *ordinal),
+            ServerAvailability::Down
+                | ServerAvailability::NotAcceptingSql
+                | ServerAvailability::Hung
         )
     });
-    let stopping = case
+    let stopping_replica_count = context
         .running
         .iter()
-        .filter(|ordinal| server(case, **ordinal).is_some_and(follows))
+        .filter(|ordinal| responding_server(context, **ordinal).is_some_and(is_replicating))
         .count();
-    for ordinal in &case.running {
-        let reasons = decision.pods.entry(*ordinal).or_default();
+
+    for ordinal in &context.running {
+        let reasons = decision.pod_reasons.entry(*ordinal).or_default();
         if Some(*ordinal) == primary {
             reasons.push(StopReason::against(
                 "it is the primary: make another server the primary first (`kubectl mariadb switchover`)",
             ));
             continue;
         }
-        reasons.extend(depending(case, *ordinal));
-        if let Some(primary) = down {
+
+        reasons.extend(check_dependent_replicas(context, *ordinal));
+        if let Some(primary) = down_primary {
             reasons.push(StopReason::against(format!(
                 "the primary {} does not run: this may be the newest copy",
-                case.name(primary)
+                context.pod_name(primary)
             )));
         }
-        let own = server(case, *ordinal);
-        if own.is_some_and(|server| !server.read_only) {
-            reasons.push(if own.is_some_and(follows) {
+
+        let own_server = responding_server(context, *ordinal);
+        if own_server.is_some_and(|server| !server.read_only) {
+            reasons.push(if own_server.is_some_and(is_replicating) {
                 StopReason::note("it is writable: writes of clients there reach no other server, and fail while it is down")
             } else {
-                StopReason::against(MAY_BE_PRIMARY)
+                StopReason::against(MAY_BE_PRIMARY_MESSAGE)
             });
         }
-        match (own.is_some_and(follows), following, others.is_empty()) {
+
+        match (
+            own_server.is_some_and(is_replicating),
+            replicating_count,
+            other_copies.is_empty(),
+        ) {
             (true, 0, false) => {
                 reasons.push(StopReason::against(
                     "no other replica replicates from the primary: without this one, the primary has the only good copy",
                 ));
             }
-            (true, 0, true) if case.stop.nodes && stopping > 1 => {
+            (true, 0, true) if context.scope.includes_nodes && stopping_replica_count > 1 => {
                 reasons.push(StopReason::against(
                     "all replicas would stop: without them, the primary has the only copy",
                 ));
@@ -116,33 +138,34 @@ pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut StopDecision
     }
 }
 
-/// Servers that replicate from this one, in this StatefulSet and elsewhere.
-fn depending(case: &Case, ordinal: Ordinal) -> Vec<StopReason> {
-    let from_it = |other: Ordinal, server: &Server| {
-        server
-            .channels
-            .iter()
-            .any(|channel| source_of(case.seen, other, channel) == Source::Pod(ordinal))
+/// Reasons for the servers that replicate from this one, in this StatefulSet and elsewhere.
+fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<StopReason> {
+    let replicates_from_it = |other: Ordinal, server: &Server| {
+        server.channels.iter().any(|channel| {
+            resolve_channel_source(context.snapshot, other, channel)
+                == ReplicationSource::Pod(ordinal)
+        })
     };
-    let replicas = case
-        .others()
-        .into_iter()
-        .filter(|other| server(case, *other).is_some_and(|server| from_it(*other, server)));
-    let names: Vec<String> = replicas.map(|other| case.name(other)).collect();
-    let own = (!names.is_empty()).then(|| {
+    let replicas = context.remaining_members().into_iter().filter(|other| {
+        responding_server(context, *other).is_some_and(|server| replicates_from_it(*other, server))
+    });
+    let names: Vec<String> = replicas.map(|other| context.pod_name(other)).collect();
+    let mut reasons = Vec::new();
+    if !names.is_empty() {
         let verb = if names.len() == 1 {
             "replicates"
         } else {
             "replicate"
         };
         let text = format!("{} {verb} from it", names.join(" and "));
-        if case.stop.leave == Leave::ToReturn {
+        reasons.push(if context.scope.leave_mode == LeaveMode::Restart {
             StopReason::note(text)
         } else {
             StopReason::against(text)
-        }
-    });
-    let elsewhere = match replicas_elsewhere(case.seen, ordinal) {
+        });
+    }
+
+    let outside_message = match external_replica_count(context.snapshot, ordinal) {
         0 => None,
         1 => Some("1 replica outside of this StatefulSet replicates from it".to_owned()),
         count => Some(format!(
@@ -150,21 +173,22 @@ fn depending(case: &Case, ordinal: Ordinal) -> Vec<StopReason> {
         )),
     };
     // Servers that replicate from a replica wait for it; clients do not.
-    let is_replica = server(case, ordinal).is_some_and(|server| !server.channels.is_empty());
-    let elsewhere = elsewhere.map(|text| {
-        if is_replica {
+    let is_replica =
+        responding_server(context, ordinal).is_some_and(|server| !server.channels.is_empty());
+    if let Some(text) = outside_message {
+        reasons.push(if is_replica {
             StopReason::note(text)
         } else {
             StopReason::against(text)
-        }
-    });
-    own.into_iter().chain(elsewhere).collect()
+        });
+    }
+    reasons
 }
 
-fn follows(server: &Server) -> bool {
-    !server.channels.is_empty() && server.channels.iter().all(Channel::runs)
+fn is_replicating(server: &Server) -> bool {
+    !server.channels.is_empty() && server.channels.iter().all(ReplicationChannel::is_running)
 }
 
-fn server<'a>(case: &Case<'a>, ordinal: Ordinal) -> Option<&'a Server> {
-    case.member(ordinal)?.server.known().ok()
+fn responding_server<'a>(context: &StopContext<'a>, ordinal: Ordinal) -> Option<&'a Server> {
+    context.member(ordinal)?.server.known().ok()
 }

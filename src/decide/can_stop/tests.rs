@@ -7,54 +7,59 @@ use super::*;
 use crate::model::fact::Why;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::testing::{
-    channel, files_of, galera_of, healthy_galera, healthy_replication, in_a_ring, noon, server_of,
-    silence, single, split_brain, zero_uuid,
+    galera_state_mut, healthy_galera, healthy_replication, make_unresponsive, member_files_mut,
+    noon, ring_of_three_servers, running_channel_from, server_report_mut, single_server_snapshot,
+    split_brain_galera, zero_uuid_galera,
 };
 use crate::model::wsrep::LocalState;
 
-fn pods(ordinals: &[u32]) -> StopScope {
+fn scope_of(ordinals: &[u32]) -> StopScope {
     StopScope {
         ordinals: ordinals.iter().copied().map(Ordinal).collect(),
-        nodes: false,
-        load: Load::Quiet,
-        leave: Leave::EitherWay,
+        includes_nodes: false,
+        tolerated_load: ToleratedLoad::Quiet,
+        leave_mode: LeaveMode::PossiblyAbrupt,
     }
 }
 
-fn nothing() -> PodContext {
+fn empty_context() -> PodContext {
     PodContext {
         budgets: Fact::Known(Vec::new()),
-        volumes: Fact::Known(Vec::new()),
+        local_volumes: Fact::Known(Vec::new()),
     }
 }
 
-fn budget(allowed: u32) -> PodContext {
+fn context_with_budget(disruptions_allowed: u32) -> PodContext {
     let pods = (0..3).map(|ordinal| format!("db-{ordinal}")).collect();
-    let budget = Budget {
+    let budget = DisruptionBudget {
         name: "db".into(),
         namespace: "shop".into(),
-        allowed,
-        current: true,
+        disruptions_allowed,
+        is_current: true,
         pods,
     };
     PodContext {
         budgets: Fact::Known(vec![budget]),
-        ..nothing()
+        ..empty_context()
     }
 }
 
-/// The reasons for the answer, in one line.
-fn decided(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> (Answer, String) {
-    let decision = can_stop(seen, stop, beside);
+/// The answer, and the reasons that led to it in one line.
+fn answer_and_reasons(
+    snapshot: &Snapshot,
+    scope: &StopScope,
+    pod_context: &PodContext,
+) -> (StopAnswer, String) {
+    let decision = decide_stop(snapshot, scope, pod_context);
     let weight = match decision.answer() {
-        Answer::Yes => Weight::Note,
-        Answer::Unknown => Weight::Unknown,
-        Answer::No => Weight::Against,
+        StopAnswer::Yes => ReasonWeight::Note,
+        StopAnswer::Unknown => ReasonWeight::Unknown,
+        StopAnswer::No => ReasonWeight::Against,
     };
     let all = decision
-        .whole
+        .cluster_reasons
         .iter()
-        .chain(decision.pods.values().flatten());
+        .chain(decision.pod_reasons.values().flatten());
     let texts: Vec<&str> = all
         .filter(|reason| reason.weight == weight)
         .map(|reason| reason.text.as_str())
@@ -62,33 +67,33 @@ fn decided(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> (Answer, S
     (decision.answer(), texts.join("; "))
 }
 
-fn refused(seen: &Snapshot, stop: &StopScope) -> String {
-    let (answer, text) = decided(seen, stop, &nothing());
-    assert_eq!(answer, Answer::No, "{text}");
+fn refusal_text(snapshot: &Snapshot, scope: &StopScope) -> String {
+    let (answer, text) = answer_and_reasons(snapshot, scope, &empty_context());
+    assert_eq!(answer, StopAnswer::No, "{text}");
     text
 }
 
-fn state(seen: &mut Snapshot, ordinal: u32, state: LocalState, comment: &str) {
-    let galera = galera_of(seen, ordinal);
+fn set_local_state(snapshot: &mut Snapshot, ordinal: u32, state: LocalState, comment: &str) {
+    let galera = galera_state_mut(snapshot, ordinal);
     galera.status.local_state = state;
     galera.status.state_comment = comment.to_owned();
 }
 
-/// The pod runs no container.
-fn down(seen: &mut Snapshot, ordinal: u32) {
-    let member = seen.members.get_mut(&Ordinal(ordinal)).unwrap();
+/// Removes the pod of a member.
+fn remove_pod(snapshot: &mut Snapshot, ordinal: u32) {
+    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
     member.pod = None;
     let why = Why::NotRunning(format!("there is no pod db-{ordinal}"));
     member.server = Fact::Unknown(why.clone());
     member.files = Fact::Unknown(why);
 }
 
-/// The others have noticed that it left.
-fn left(seen: &mut Snapshot, ordinal: u32) {
-    let gone = galera_of(seen, ordinal).status.gcomm_uuid;
-    down(seen, ordinal);
+/// Removes the pod of a member, and the member from the views of the others.
+fn leave_cluster(snapshot: &mut Snapshot, ordinal: u32) {
+    let gone = galera_state_mut(snapshot, ordinal).status.gcomm_uuid;
+    remove_pod(snapshot, ordinal);
     for other in (0..3).filter(|other| *other != ordinal) {
-        let galera = galera_of(seen, other);
+        let galera = galera_state_mut(snapshot, other);
         galera.view.retain(|member| Some(member.uuid) != gone);
         galera.status.cluster_weight = Some(2);
         galera.status.cluster_size = 2;
@@ -98,11 +103,17 @@ fn left(seen: &mut Snapshot, ordinal: u32) {
 
 #[test]
 fn one_member_of_three_may_stop() {
-    let (answer, text) = decided(&healthy_galera(), &pods(&[1]), &budget(1));
-    assert_eq!((answer, text.as_str()), (Answer::Yes, ""));
+    let (answer, text) =
+        answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &context_with_budget(1));
+    assert_eq!((answer, text.as_str()), (StopAnswer::Yes, ""));
     assert_eq!(
-        decided(&healthy_replication(), &pods(&[2]), &budget(1)).0,
-        Answer::Yes
+        answer_and_reasons(
+            &healthy_replication(),
+            &scope_of(&[2]),
+            &context_with_budget(1)
+        )
+        .0,
+        StopAnswer::Yes
     );
 }
 
@@ -111,108 +122,127 @@ fn galera_is_refused_for_each_reason() {
     type Change = fn(&mut Snapshot);
     let cases: [(Change, &[u32], &str); 11] = [
         (
-            |seen| left(seen, 0),
+            |snapshot| leave_cluster(snapshot, 0),
             &[1],
             "without it, the others have no majority of the 2 votes",
         ),
-        (|seen| left(seen, 0), &[1], "db-0 is already down"),
+        (
+            |snapshot| leave_cluster(snapshot, 0),
+            &[1],
+            "db-0 is already down",
+        ),
         (|_| (), &[0, 1], "db-0 and db-1 would stop at the same time"),
         (
-            |seen| state(seen, 1, LocalState::DonorDesynced, "Donor/Desynced"),
+            |snapshot| set_local_state(snapshot, 1, LocalState::DonorDesynced, "Donor/Desynced"),
             &[1],
             "it is a donor",
         ),
         (
-            |seen| state(seen, 1, LocalState::Joining, "Joining"),
+            |snapshot| set_local_state(snapshot, 1, LocalState::Joining, "Joining"),
             &[1],
             "it is a joiner",
         ),
         (
-            |seen| state(seen, 0, LocalState::DonorDesynced, "Donor/Desynced"),
+            |snapshot| set_local_state(snapshot, 0, LocalState::DonorDesynced, "Donor/Desynced"),
             &[1],
             "db-0 is not Synced (Donor/Desynced)",
         ),
         (
-            |seen| galera_of(seen, 0).status.evs_state = Some("GATHER".into()),
+            |snapshot| galera_state_mut(snapshot, 0).status.evs_state = Some("GATHER".into()),
             &[1],
             "membership is being negotiated",
         ),
         (
-            |seen| galera_of(seen, 2).status.recv_queue = 9,
+            |snapshot| galera_state_mut(snapshot, 2).status.recv_queue = 9,
             &[1],
             "db-2 is behind in applying (9 write sets wait",
         ),
         (
-            |seen| galera_of(seen, 2).status.flow_control.active = true,
+            |snapshot| galera_state_mut(snapshot, 2).status.flow_control.is_active = true,
             &[1],
             "writes are paused by flow control (db-2)",
         ),
         (
-            |seen| files_of(seen, 1).bootstrap_switches.push("file x".into()),
+            |snapshot| {
+                member_files_mut(snapshot, 1)
+                    .bootstrap_switches
+                    .push("file x".into());
+            },
             &[1],
             "would bootstrap a cluster of its own (file x)",
         ),
         (
-            |seen| {
-                seen.members
+            |snapshot| {
+                snapshot
+                    .members
                     .get_mut(&Ordinal(2))
                     .unwrap()
                     .pod
                     .as_mut()
                     .unwrap()
-                    .deletion = Some(noon());
+                    .deletion_timestamp = Some(noon());
             },
             &[1],
             "db-2 is already being stopped",
         ),
     ];
-    for (change, stop, says) in cases {
-        let mut seen = healthy_galera();
-        change(&mut seen);
-        let text = refused(&seen, &pods(stop));
-        assert!(text.contains(says), "{says}: {text}");
+
+    for (change, ordinals, expected) in cases {
+        let mut snapshot = healthy_galera();
+        change(&mut snapshot);
+        let text = refusal_text(&snapshot, &scope_of(ordinals));
+        assert!(text.contains(expected), "{expected}: {text}");
     }
-    assert!(refused(&split_brain(), &pods(&[1])).contains("different primary components"));
-    assert!(refused(&zero_uuid(), &pods(&[1])).contains("zero UUID"));
+
+    assert!(
+        refusal_text(&split_brain_galera(), &scope_of(&[1]))
+            .contains("different primary components")
+    );
+    assert!(refusal_text(&zero_uuid_galera(), &scope_of(&[1])).contains("zero UUID"));
 }
 
 #[test]
-fn what_belongs_to_the_pod_or_the_set_is_refused_too() {
+fn storage_rollouts_and_budgets_can_forbid_a_stop() {
     type Change = fn(&mut Snapshot);
     let cases: [(Change, &str); 4] = [
         (
-            |seen| seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir,
+            |snapshot| {
+                snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+            },
             "on volume data (emptyDir), which is deleted together with the pod",
         ),
         (
-            |seen| seen.objects.stateful_set.layout.mounts.clear(),
+            |snapshot| snapshot.objects.stateful_set.layout.mounts.clear(),
             "on no volume",
         ),
         (
-            |seen| {
-                let Fact::Known(claims) = &mut seen.objects.claims else {
+            |snapshot| {
+                let Fact::Known(claims) = &mut snapshot.objects.claims else {
                     panic!("claims")
                 };
-                claims[1].deletion = Some(noon());
+                claims[1].deletion_timestamp = Some(noon());
             },
             "its PVC data-db-1 is being deleted",
         ),
         (
-            |seen| seen.objects.stateful_set.update_revision = "db-new".into(),
+            |snapshot| snapshot.objects.stateful_set.update_revision = "db-new".into(),
             "a rollout is in progress",
         ),
     ];
-    for (change, says) in cases {
-        let mut seen = healthy_galera();
-        change(&mut seen);
-        let text = refused(&seen, &pods(&[1]));
-        assert!(text.contains(says), "{says}: {text}");
+
+    for (change, expected) in cases {
+        let mut snapshot = healthy_galera();
+        change(&mut snapshot);
+        let text = refusal_text(&snapshot, &scope_of(&[1]));
+        assert!(text.contains(expected), "{expected}: {text}");
     }
-    let (answer, text) = decided(&healthy_galera(), &pods(&[1]), &budget(0));
+
+    let (answer, text) =
+        answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &context_with_budget(0));
     assert_eq!(
         (answer, text.as_str()),
         (
-            Answer::No,
+            StopAnswer::No,
             "PodDisruptionBudget db allows no disruption now"
         )
     );
@@ -220,21 +250,22 @@ fn what_belongs_to_the_pod_or_the_set_is_refused_too() {
 
 #[test]
 fn a_missing_fact_prevents_a_yes_unless_it_is_optional() {
-    let mut seen = healthy_galera();
-    silence(&mut seen, 2);
-    let (answer, text) = decided(&seen, &pods(&[1]), &nothing());
-    assert_eq!(answer, Answer::Unknown);
+    let mut snapshot = healthy_galera();
+    make_unresponsive(&mut snapshot, 2);
+    let (answer, text) = answer_and_reasons(&snapshot, &scope_of(&[1]), &empty_context());
+    assert_eq!(answer, StopAnswer::Unknown);
     assert!(
         text.starts_with("db-2 could not be queried: no response within 3s; without it, the majority depends on db-2"),
         "{text}"
     );
+
     let why = || Why::Forbidden("list poddisruptionbudgets.policy in namespace shop".into());
-    let beside = PodContext {
+    let pod_context = PodContext {
         budgets: Fact::Unknown(why()),
-        volumes: Fact::Unknown(why()),
+        local_volumes: Fact::Unknown(why()),
     };
-    let (answer, text) = decided(&healthy_galera(), &pods(&[1]), &beside);
-    assert_eq!(answer, Answer::Yes);
+    let (answer, text) = answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &pod_context);
+    assert_eq!(answer, StopAnswer::Yes);
     assert!(
         text.contains("? whether a PodDisruptionBudget allows it: you may not list"),
         "{text}"
@@ -243,13 +274,13 @@ fn a_missing_fact_prevents_a_yes_unless_it_is_optional() {
 
 #[test]
 fn a_member_that_is_already_down_may_stop() {
-    let mut seen = healthy_galera();
-    left(&mut seen, 2);
-    let (answer, text) = decided(&seen, &pods(&[2]), &nothing());
+    let mut snapshot = healthy_galera();
+    leave_cluster(&mut snapshot, 2);
+    let (answer, text) = answer_and_reasons(&snapshot, &scope_of(&[2]), &empty_context());
     assert_eq!(
         (answer, text.as_str()),
         (
-            Answer::Yes,
+            StopAnswer::Yes,
             "it is already down: stopping it changes nothing"
         )
     );
@@ -257,35 +288,55 @@ fn a_member_that_is_already_down_may_stop() {
 
 #[test]
 fn a_member_that_was_desynced_by_hand_may_stop_while_the_others_are_synced() {
-    let mut seen = healthy_galera();
-    state(&mut seen, 1, LocalState::DonorDesynced, "Donor/Desynced");
-    galera_of(&mut seen, 1).desync = true;
-    assert_eq!(decided(&seen, &pods(&[1]), &nothing()).0, Answer::Yes);
+    let mut snapshot = healthy_galera();
+    set_local_state(
+        &mut snapshot,
+        1,
+        LocalState::DonorDesynced,
+        "Donor/Desynced",
+    );
+    galera_state_mut(&mut snapshot, 1).desync = true;
+    assert_eq!(
+        answer_and_reasons(&snapshot, &scope_of(&[1]), &empty_context()).0,
+        StopAnswer::Yes
+    );
 }
 
 #[test]
 fn replication_keeps_its_primary_and_its_sources() {
-    let seen = healthy_replication();
-    assert!(refused(&seen, &pods(&[0])).starts_with("it is the primary"));
+    let snapshot = healthy_replication();
+    assert!(refusal_text(&snapshot, &scope_of(&[0])).starts_with("it is the primary"));
+
     let mut chain = healthy_replication();
-    server_of(&mut chain, 2).channels = vec![channel(1, "0-10-3514")];
-    assert_eq!(refused(&chain, &pods(&[1])), "db-2 replicates from it");
+    server_report_mut(&mut chain, 2).channels = vec![running_channel_from(1, "0-10-3514")];
+    assert_eq!(
+        refusal_text(&chain, &scope_of(&[1])),
+        "db-2 replicates from it"
+    );
     let restart = StopScope {
-        leave: Leave::ToReturn,
-        ..pods(&[1])
+        leave_mode: LeaveMode::Restart,
+        ..scope_of(&[1])
     };
-    assert_eq!(decided(&chain, &restart, &nothing()).0, Answer::Yes);
+    assert_eq!(
+        answer_and_reasons(&chain, &restart, &empty_context()).0,
+        StopAnswer::Yes
+    );
+
     let mut last = healthy_replication();
-    server_of(&mut last, 2).channels[0].sql_running = false;
+    server_report_mut(&mut last, 2).channels[0].is_sql_thread_running = false;
     assert!(
-        refused(&last, &pods(&[1]))
+        refusal_text(&last, &scope_of(&[1]))
             .contains("without this one, the primary has the only good copy")
     );
-    assert_eq!(decided(&last, &pods(&[2]), &nothing()).0, Answer::Yes);
-    assert!(refused(&single(), &pods(&[0])).contains("the only server"));
+    assert_eq!(
+        answer_and_reasons(&last, &scope_of(&[2]), &empty_context()).0,
+        StopAnswer::Yes
+    );
+    assert!(refusal_text(&single_server_snapshot(), &scope_of(&[0])).contains("the only server"));
 }
 
-/// db-0 is the primary, however the replicas name it; without proof the answer is not yes.
+/// db-0 is the primary, by whatever name the replicas reach it. Without proof to the contrary, the
+/// answer is not yes.
 #[test]
 fn a_primary_may_never_stop_however_its_replicas_reach_it() {
     for host in [
@@ -295,50 +346,57 @@ fn a_primary_may_never_stop_however_its_replicas_reach_it() {
         "db.example.org",
         "203.0.113.7",
     ] {
-        let mut seen = healthy_replication();
+        let mut snapshot = healthy_replication();
         for replica in [1, 2] {
-            let channel = &mut server_of(&mut seen, replica).channels[0];
+            let channel = &mut server_report_mut(&mut snapshot, replica).channels[0];
             (channel.source_host, channel.source_server_id) = (host.to_owned(), 0);
         }
-        let text = refused(&seen, &pods(&[0]));
+        let text = refusal_text(&snapshot, &scope_of(&[0]));
         assert!(
             text.contains("it may be a primary itself"),
             "{host}: {text}"
         );
     }
-    let mut alone = single();
-    server_of(&mut alone, 0).replicas_connected = 1;
-    assert!(refused(&alone, &pods(&[0])).starts_with("it is the primary"));
-    assert!(refused(&in_a_ring(), &pods(&[1])).contains("db-2 replicates from it"));
+
+    let mut alone = single_server_snapshot();
+    server_report_mut(&mut alone, 0).replicas_connected = 1;
+    assert!(refusal_text(&alone, &scope_of(&[0])).starts_with("it is the primary"));
+    assert!(
+        refusal_text(&ring_of_three_servers(), &scope_of(&[1])).contains("db-2 replicates from it")
+    );
 }
 
 #[test]
 fn a_writable_replica_may_stop() {
-    let mut seen = healthy_replication();
-    server_of(&mut seen, 1).read_only = false;
-    assert_eq!(decided(&seen, &pods(&[1]), &nothing()).0, Answer::Yes);
+    let mut snapshot = healthy_replication();
+    server_report_mut(&mut snapshot, 1).read_only = false;
+    assert_eq!(
+        answer_and_reasons(&snapshot, &scope_of(&[1]), &empty_context()).0,
+        StopAnswer::Yes
+    );
 }
 
 #[test]
 fn a_local_volume_is_reported_and_may_be_lost_with_its_node() {
-    let volumes = Fact::Known(vec![LocalVolume {
+    let local_volumes = Fact::Known(vec![LocalVolume {
         name: "pv-1".into(),
         kind: "local".into(),
         nodes: Vec::new(),
     }]);
-    let beside = PodContext {
-        volumes,
-        ..budget(1)
+    let pod_context = PodContext {
+        local_volumes,
+        ..context_with_budget(1)
     };
-    let (_, pod) = decided(&healthy_galera(), &pods(&[1]), &beside);
-    let (_, node) = decided(
+    let (_, pod) = answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &pod_context);
+    let (_, node) = answer_and_reasons(
         &healthy_galera(),
         &StopScope {
-            nodes: true,
-            ..pods(&[1])
+            includes_nodes: true,
+            ..scope_of(&[1])
         },
-        &beside,
+        &pod_context,
     );
+
     assert_eq!(
         pod,
         "its volume pv-1 (local) is on node-1: the pod can run only there"
@@ -353,15 +411,16 @@ fn a_local_volume_is_reported_and_may_be_lost_with_its_node() {
 fn a_yes_requires_two_checks_without_a_change() {
     let first = healthy_galera();
     let mut second = first.clone();
-    second.taken = noon() + SignedDuration::from_secs(10);
+    second.taken_at = noon() + SignedDuration::from_secs(10);
     for ordinal in 0..3 {
-        server_of(&mut second, ordinal).asked = second.taken;
-        galera_of(&mut second, ordinal).status.last_committed = Some(13);
+        server_report_mut(&mut second, ordinal).queried_at = second.taken_at;
+        galera_state_mut(&mut second, ordinal).status.last_committed = Some(13);
     }
-    let decision = confirmed(&first, &second, &pods(&[1]), &budget(1));
-    assert_eq!(decision.answer(), Answer::Yes);
+
+    let decision = can_stop_confirmed(&first, &second, &scope_of(&[1]), &context_with_budget(1));
+    assert_eq!(decision.answer(), StopAnswer::Yes);
     let notes: Vec<&str> = decision
-        .whole
+        .cluster_reasons
         .iter()
         .map(|reason| reason.text.as_str())
         .collect();
@@ -372,102 +431,110 @@ fn a_yes_requires_two_checks_without_a_change() {
           and 60 are written per minute now"
         ]
     );
+
     // Queried last while clients write, it reports a later position than the donors did.
-    galera_of(&mut second, 1).status.last_committed = Some(15);
-    let late = confirmed(&first, &second, &pods(&[1]), &budget(1));
+    galera_state_mut(&mut second, 1).status.last_committed = Some(15);
+    let late = can_stop_confirmed(&first, &second, &scope_of(&[1]), &context_with_budget(1));
     assert!(
-        late.whole
+        late.cluster_reasons
             .iter()
             .any(|reason| reason.text.contains("returns by IST")),
         "{late:?}"
     );
+
     assert_eq!(
-        confirmed(&first, &first, &pods(&[1]), &budget(1)).answer(),
-        Answer::Unknown
+        can_stop_confirmed(&first, &first, &scope_of(&[1]), &context_with_budget(1)).answer(),
+        StopAnswer::Unknown
     );
-    galera_of(&mut second, 0).status.conf_id = Some(9);
+
+    galera_state_mut(&mut second, 0).status.conf_id = Some(9);
     assert_eq!(
-        confirmed(&first, &second, &pods(&[1]), &budget(1)).answer(),
-        Answer::No
+        can_stop_confirmed(&first, &second, &scope_of(&[1]), &context_with_budget(1)).answer(),
+        StopAnswer::No
     );
+
     let mut busy = first;
-    galera_of(&mut busy, 0).status.recv_queue = 100;
-    galera_of(&mut second, 0).status.conf_id = Some(3);
+    galera_state_mut(&mut busy, 0).status.recv_queue = 100;
+    galera_state_mut(&mut second, 0).status.conf_id = Some(3);
     assert_eq!(
-        confirmed(&busy, &second, &pods(&[1]), &budget(1)).answer(),
-        Answer::No
+        can_stop_confirmed(&busy, &second, &scope_of(&[1]), &context_with_budget(1)).answer(),
+        StopAnswer::No
     );
 }
 
-/// Every member in one of some states; weights from 0 to 3.
-fn worlds() -> impl Strategy<Value = (Snapshot, BTreeSet<u32>)> {
+/// Galera clusters with members in various states and weights from 0 to 3, and the ordinals to
+/// stop.
+fn any_cluster_and_stop() -> impl Strategy<Value = (Snapshot, BTreeSet<u32>)> {
     let member = (0..6_u8, 0..4_u32);
     (
         proptest::collection::vec(member, 3),
         proptest::collection::btree_set(0..3_u32, 1..3),
     )
-        .prop_map(|(members, stop)| {
-            let mut seen = healthy_galera();
+        .prop_map(|(members, stopping)| {
+            let mut snapshot = healthy_galera();
             let weight: u32 = members.iter().map(|(_, weight)| weight).sum();
-            for (ordinal, (_, own)) in (0..).zip(&members) {
-                let galera = galera_of(&mut seen, ordinal);
-                galera.options.insert("pc.weight".into(), own.to_string());
+            for (ordinal, (_, member_weight)) in (0..).zip(&members) {
+                let galera = galera_state_mut(&mut snapshot, ordinal);
+                galera
+                    .options
+                    .insert("pc.weight".into(), member_weight.to_string());
                 galera.status.cluster_weight = Some(weight);
             }
+
             for (ordinal, (kind, _)) in (0..).zip(&members) {
                 match kind {
                     0 | 1 => {}
-                    2 => state(
-                        &mut seen,
+                    2 => set_local_state(
+                        &mut snapshot,
                         ordinal,
                         LocalState::DonorDesynced,
                         "Donor/Desynced",
                     ),
-                    3 => state(&mut seen, ordinal, LocalState::Joined, "Joined"),
-                    4 => silence(&mut seen, ordinal),
-                    _ => down(&mut seen, ordinal),
+                    3 => set_local_state(&mut snapshot, ordinal, LocalState::Joined, "Joined"),
+                    4 => make_unresponsive(&mut snapshot, ordinal),
+                    _ => remove_pod(&mut snapshot, ordinal),
                 }
             }
-            (seen, stop)
+            (snapshot, stopping)
         })
 }
 
 #[test]
-fn a_bootstrap_in_the_past_is_no_reason() {
-    let mut seen = healthy_galera();
-    files_of(&mut seen, 0)
+fn a_past_bootstrap_flag_does_not_forbid_a_stop() {
+    let mut snapshot = healthy_galera();
+    member_files_mut(&mut snapshot, 0)
         .bootstrap_switches
         .push("flag --wsrep-new-cluster of the running server".into());
     assert_eq!(
-        can_stop(&seen, &pods(&[0]), &nothing()).answer(),
-        Answer::Yes
+        decide_stop(&snapshot, &scope_of(&[0]), &empty_context()).answer(),
+        StopAnswer::Yes
     );
 }
 
 proptest! {
     #[test]
-    fn after_a_yes_the_others_have_the_majority_and_a_synced_donor((seen, stop) in worlds(), nodes: bool) {
-        let stop = StopScope { ordinals: stop.into_iter().map(Ordinal).collect(), nodes, load: Load::Quiet, leave: Leave::EitherWay };
-        if can_stop(&seen, &stop, &nothing()).answer() == Answer::Yes {
-            let groups = Groups::of(&seen);
-            let primaries: Vec<_> = groups.primaries().collect();
+    fn after_a_yes_the_others_have_the_majority_and_a_synced_donor((snapshot, scope) in any_cluster_and_stop(), includes_nodes: bool) {
+        let scope = StopScope { ordinals: scope.into_iter().map(Ordinal).collect(), includes_nodes, tolerated_load: ToleratedLoad::Quiet, leave_mode: LeaveMode::PossiblyAbrupt };
+        if decide_stop(&snapshot, &scope, &empty_context()).answer() == StopAnswer::Yes {
+            let groups = GaleraComponents::from_snapshot(&snapshot);
+            let primaries: Vec<_> = groups.primary_components().collect();
             let running: Vec<Ordinal> =
-                stop.ordinals.iter().copied().filter(|ordinal| standing(&seen, *ordinal) != Standing::Down).collect();
+                scope.ordinals.iter().copied().filter(|ordinal| server_availability(&snapshot, *ordinal) != ServerAvailability::Down).collect();
             if running.is_empty() {
                 return Ok(());
             }
             prop_assert_eq!(primaries.len(), 1);
             prop_assert!(running.len() == 1);
-            let quorum = primaries[0].quorum(&seen).unwrap();
+            let quorum = primaries[0].quorum(&snapshot).unwrap();
             let known: Vec<u32> = (0..3)
-                .filter(|ordinal| !stop.ordinals.contains(&Ordinal(*ordinal)))
-                .filter_map(|ordinal| seen.members[&Ordinal(ordinal)].server.known().ok()?.galera.as_ref())
+                .filter(|ordinal| !scope.ordinals.contains(&Ordinal(*ordinal)))
+                .filter_map(|ordinal| snapshot.members[&Ordinal(ordinal)].server.known().ok()?.galera.as_ref())
                 .map(|galera| galera.options["pc.weight"].parse().unwrap())
                 .collect();
             // Strictly more than half of all votes respond and stay.
-            prop_assert!(2 * known.iter().sum::<u32>() > quorum.total(), "{:?} of {}", known, quorum.total());
-            let synced = (0..3).filter(|ordinal| !stop.ordinals.contains(&Ordinal(*ordinal))).any(|ordinal| {
-                let server = seen.members[&Ordinal(ordinal)].server.known().ok();
+            prop_assert!(2 * known.iter().sum::<u32>() > quorum.total_weight(), "{:?} of {}", known, quorum.total_weight());
+            let synced = (0..3).filter(|ordinal| !scope.ordinals.contains(&Ordinal(*ordinal))).any(|ordinal| {
+                let server = snapshot.members[&Ordinal(ordinal)].server.known().ok();
                 server.and_then(|server| server.galera.as_ref()).is_some_and(|galera| galera.status.local_state == LocalState::Synced)
             });
             prop_assert!(synced);

@@ -1,236 +1,262 @@
-//! One data directory as a candidate: its position, the source of this position, and whether to trust it.
+//! One data directory as a candidate: its position, the source of this position, and whether to
+//! trust it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::exit::Standing;
+use crate::decide::exit::ServerAvailability;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
-use crate::model::folders::is_below;
-use crate::model::kubernetes::Layout;
+use crate::model::folders::is_within_folder;
+use crate::model::kubernetes::PodLayout;
 use crate::model::names::Ordinal;
-use crate::model::recovered::{Recovered, RecoveredBy};
-use crate::model::server::Galera;
+use crate::model::recovered::{RecoveredBy, RecoveredPosition};
+use crate::model::server::GaleraState;
 use crate::model::server::Server;
 
+/// One data directory as a candidate for the bootstrap node.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Candidate {
+pub struct ElectionCandidate {
     pub position: ReportedPosition,
     /// Every state UUID in its files, its server or the result of a recovery, except the nil UUID.
-    pub histories: BTreeSet<Uuid>,
-    pub trust: Trust,
-    /// As Galera reads it: a missing `grastate.dat` counts as 1, a missing line as 0. It is a hint, and never decides alone.
+    pub state_uuids: BTreeSet<Uuid>,
+    pub trust: DirectoryTrust,
+    /// The flag as Galera reads it: a missing `grastate.dat` counts as 1, a missing line as 0. It
+    /// is a hint, and never decides alone.
     pub safe_to_bootstrap: bool,
     /// Position recovery in a helper pod was tried.
-    pub recovery_tried: bool,
-    /// Its files were read, and no server runs on them.
+    pub was_recovery_tried: bool,
+    /// Whether the files were read, and no server runs on them.
     pub is_at_rest: bool,
-    /// What would be lost if it were chosen. Also empty if it can never be chosen.
+    /// What would be lost if this candidate were chosen. Also empty if it can never be chosen.
     pub losses: Vec<CandidateLoss>,
 }
 
-/// What is known about a position.
+/// What is known about the Galera position of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportedPosition {
-    At(At),
-    /// Position recovery shows that this directory never had one.
+    Known(SourcedPosition),
+    /// Position recovery shows that this directory never had a position.
     None,
-    /// Why it is unknown.
+    /// The position is unknown, for this reason.
     Unknown(String),
 }
 
 /// A position and its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct At {
+pub struct SourcedPosition {
     pub uuid: Uuid,
     pub seqno: u64,
-    pub from: PositionSource,
+    pub source: PositionSource,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PositionSource {
-    /// The running server.
+    /// The position was reported by the running server.
     Sql,
     /// `grastate.dat` after a graceful shutdown.
     Grastate,
     /// `--wsrep-recover` in a helper pod.
     Recovery,
-    /// The log of the last start, which recovered it.
+    /// The log of the last start, in which the position was recovered.
     StartLog,
 }
 
+/// Whether a data directory may be bootstrapped from.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Trust {
-    /// Nothing in its files is against it.
-    Whole,
-    /// It is never chosen, whatever its position is (safety A3).
-    Never(Vec<Bar>),
-    /// Its files could not be read.
+pub enum DirectoryTrust {
+    /// The directory is complete: nothing in its files rules it out.
+    Complete,
+    /// The directory is never chosen, whatever its position is (safety A3).
+    Disqualified(Vec<Disqualification>),
+    /// The files of the directory could not be read.
     Unread(Why),
 }
 
 /// Why a data directory is never chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Bar {
-    /// A state transfer into it was interrupted, and has left these marks.
-    HalfCopy(Vec<String>),
-    /// `grastate.dat` has 0 bytes: its first state transfer was never completed.
+pub enum Disqualification {
+    /// A state transfer into the directory was interrupted, and left these marker files.
+    InterruptedTransfer(Vec<String>),
+    /// `grastate.dat` has 0 bytes: the first state transfer was never completed.
     EmptyGrastate,
-    /// Zero UUID: Galera marks data in this way that must not be trusted.
+    /// The state UUID is all zeros, which is how Galera marks data that must not be trusted.
     ZeroUuid,
     /// There is a database, but no `grastate.dat`.
     NoGrastate,
-    /// `grastate.dat` cannot be parsed, and why.
+    /// `grastate.dat` cannot be parsed, for this reason.
     DamagedGrastate(String),
-    /// It contains no database.
+    /// The directory contains no database.
     NoDatabase,
-    /// Its server runs without Galera, and changes on its own.
+    /// The server runs without Galera, so its data changes independently of the cluster.
     WithoutGalera,
 }
 
 /// What is lost if one candidate is chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CandidateLoss {
-    /// Write sets `from..=to`, which only these members have. This is an upper bound: changes of the membership also have numbers.
+    /// Write sets `first_seqno..=last_seqno`, which only these members have. This is an upper
+    /// bound, because membership changes also use seqnos.
     WriteSets {
-        of: BTreeSet<Ordinal>,
-        from: u64,
-        to: u64,
+        members: BTreeSet<Ordinal>,
+        first_seqno: u64,
+        last_seqno: u64,
     },
     /// All data that these members have under another state UUID.
-    History { uuid: Uuid, of: BTreeSet<Ordinal> },
-    /// Everything that only these members have: their positions are unknown.
-    Unknown { of: BTreeSet<Ordinal> },
+    OtherStateUuid {
+        uuid: Uuid,
+        members: BTreeSet<Ordinal>,
+    },
+    /// Whatever only these members have; how much is unknown, because their positions are.
+    Unknown { members: BTreeSet<Ordinal> },
 }
 
-impl Candidate {
+impl ElectionCandidate {
     /// The best known position, whether it is trusted or not.
     #[must_use]
-    pub const fn at(&self) -> Option<At> {
+    pub const fn known_position(&self) -> Option<SourcedPosition> {
         match self.position {
-            ReportedPosition::At(at) => Some(at),
+            ReportedPosition::Known(position) => Some(position),
             ReportedPosition::None | ReportedPosition::Unknown(_) => None,
         }
     }
 
-    /// Its position, if it may be chosen.
+    /// The position, if this candidate may be chosen.
     #[must_use]
-    pub fn electable(&self) -> Option<At> {
-        self.at().filter(|_| self.trust == Trust::Whole)
+    pub fn electable_position(&self) -> Option<SourcedPosition> {
+        self.known_position()
+            .filter(|_| self.trust == DirectoryTrust::Complete)
     }
 
-    /// An incomplete SST or an empty directory contains no acknowledged row that others lack: when the member requested the transfer, its
-    /// group had discarded what it had before.
+    /// Whether the directory may contain acknowledged rows that others lack. An incomplete SST or
+    /// an empty directory does not: when the member requested the transfer, its group had discarded
+    /// what it had before.
     #[must_use]
-    pub fn counts(&self) -> bool {
-        let discarded =
-            |bar: &Bar| matches!(bar, Bar::HalfCopy(_) | Bar::EmptyGrastate | Bar::NoDatabase);
-        !matches!(&self.trust, Trust::Never(bars) if bars.iter().any(discarded))
+    pub fn may_have_unique_data(&self) -> bool {
+        let is_discarded = |reason: &Disqualification| {
+            matches!(
+                reason,
+                Disqualification::InterruptedTransfer(_)
+                    | Disqualification::EmptyGrastate
+                    | Disqualification::NoDatabase
+            )
+        };
+        !matches!(&self.trust, DirectoryTrust::Disqualified(reasons) if reasons.iter().any(is_discarded))
     }
 
-    /// It may have more than is known.
+    /// Whether the directory may contain more data than is known.
     #[must_use]
-    pub fn hides(&self) -> bool {
-        self.counts()
+    pub fn may_have_unknown_data(&self) -> bool {
+        self.may_have_unique_data()
             && match (&self.trust, &self.position) {
-                (Trust::Unread(_), _) | (_, ReportedPosition::Unknown(_)) => true,
-                // Its own file has a state UUID, and the database has none.
-                (_, ReportedPosition::None) => !self.histories.is_empty(),
-                (_, ReportedPosition::At(_)) => false,
+                (DirectoryTrust::Unread(_), _) | (_, ReportedPosition::Unknown(_)) => true,
+                // `grastate.dat` has a state UUID, but the database has none.
+                (_, ReportedPosition::None) => !self.state_uuids.is_empty(),
+                (_, ReportedPosition::Known(_)) => false,
             }
     }
 }
 
 /// What is known of one data directory and its server.
 pub(super) struct Participant<'a> {
-    /// `None`: only the files were read.
+    /// `None` if only the files were read.
     pub server: Option<&'a Fact<Server>>,
     pub files: Result<&'a Disk, &'a Why>,
-    pub standing: Standing<'a>,
+    pub availability: ServerAvailability<'a>,
 }
 
 pub(super) type Participants<'a> = BTreeMap<Ordinal, Participant<'a>>;
 
-pub(super) fn of(
-    layout: &Layout,
+pub(super) fn build_candidate(
+    layout: &PodLayout,
     participant: &Participant<'_>,
-    recovered: Option<&Recovered>,
-) -> Candidate {
+    recovered: Option<&RecoveredPosition>,
+) -> ElectionCandidate {
     let server = participant.server.and_then(|server| server.known().ok());
     let galera = server.and_then(|server| server.galera.as_ref());
-    let misplaced = participant
+    let datadir_problem = participant
         .files
         .ok()
-        .and_then(|disk| misplaced(layout, disk));
-    let disk = match &misplaced {
+        .and_then(|disk| check_datadir_on_volume(layout, disk));
+    let disk = match &datadir_problem {
         Some(why) => Err(why),
         None => participant.files,
     };
-    let bars = disk.map(bars).unwrap_or_default();
-    let alone = server.is_some() && galera.is_none();
+
+    let reasons = disk.map(disqualifications).unwrap_or_default();
+    let runs_without_galera = server.is_some() && galera.is_none();
     let trust = match disk {
-        Err(why) => Trust::Unread(why.clone()),
-        Ok(_) if alone => Trust::Never([bars, vec![Bar::WithoutGalera]].concat()),
-        Ok(_) if !bars.is_empty() => Trust::Never(bars),
-        Ok(_) => Trust::Whole,
+        Err(why) => DirectoryTrust::Unread(why.clone()),
+        Ok(_) if runs_without_galera => {
+            DirectoryTrust::Disqualified([reasons, vec![Disqualification::WithoutGalera]].concat())
+        }
+        Ok(_) if !reasons.is_empty() => DirectoryTrust::Disqualified(reasons),
+        Ok(_) => DirectoryTrust::Complete,
     };
-    let position = if alone {
+
+    let position = if runs_without_galera {
         ReportedPosition::Unknown("its server runs with Galera switched off".to_owned())
     } else {
-        position(disk.ok(), galera, participant.standing, recovered)
+        best_position(disk.ok(), galera, participant.availability, recovered)
     };
-    let in_file = disk
+
+    let file_uuid = disk
         .ok()
         .and_then(|disk| disk.grastate.parsed())
         .map(|state| state.uuid);
-    let by_recovery = recovered
+    let recovered_uuid = recovered
         .and_then(|recovered| recovered.position.known().ok())
         .map(|found| found.uuid);
-    let by_server = galera.map(|galera| galera.status.local_state_uuid);
-    let histories = [in_file, by_recovery, by_server]
+    let server_uuid = galera.map(|galera| galera.status.local_state_uuid);
+    let state_uuids = [file_uuid, recovered_uuid, server_uuid]
         .into_iter()
         .flatten()
         .filter(|uuid| !uuid.is_nil())
         .collect();
-    let recovery_tried = recovered.is_some_and(|recovered| recovered.by == RecoveredBy::Helper);
-    let safe_to_bootstrap = disk.is_ok_and(safe);
+
+    let was_recovery_tried =
+        recovered.is_some_and(|recovered| recovered.recovered_by == RecoveredBy::Helper);
+    let safe_to_bootstrap = disk.is_ok_and(is_safe_to_bootstrap);
     let is_at_rest = participant
         .files
-        .is_ok_and(|disk| disk.process == ServerProcess::None);
-    Candidate {
+        .is_ok_and(|disk| disk.process == ServerProcess::NotRunning);
+
+    ElectionCandidate {
         is_at_rest,
         position,
-        histories,
+        state_uuids,
         trust,
         safe_to_bootstrap,
-        recovery_tried,
+        was_recovery_tried,
         losses: Vec::new(),
     }
 }
 
-/// Without a running server, the configuration files name the data directory. If they are wrong, a directory of the image would be read
-/// instead of the volume, and look empty, and an empty directory never prevents an election.
-fn misplaced(layout: &Layout, disk: &Disk) -> Option<Why> {
-    let on_a_mount = layout
+/// Why the files cannot be relied on, if the data directory is on no volume. Without a running
+/// server, the configuration files name the directory. If they are wrong, a directory of the image
+/// would be read instead. It would look empty, and an empty directory never prevents an election.
+fn check_datadir_on_volume(layout: &PodLayout, disk: &Disk) -> Option<Why> {
+    let is_on_mount = layout
         .mounts
         .iter()
-        .any(|mount| is_below(&disk.datadir, &mount.path));
+        .any(|mount| is_within_folder(&disk.datadir, &mount.path));
     let text = || {
         format!(
             "the data directory {} is on no volume of the pod",
             disk.datadir
         )
     };
-    (disk.process == ServerProcess::None && !on_a_mount).then(|| Why::Failed(text()))
+    (disk.process == ServerProcess::NotRunning && !is_on_mount).then(|| Why::Failed(text()))
 }
 
-/// In this order: the server, a recovery just made, the file after a graceful shutdown, the recovery of the last start.
-fn position(
+/// The position from the first source that has one: the server, a recovery just made,
+/// `grastate.dat` after a graceful shutdown, the recovery of the last start.
+fn best_position(
     disk: Option<&Disk>,
-    galera: Option<&Galera>,
-    standing: Standing<'_>,
-    recovered: Option<&Recovered>,
+    galera: Option<&GaleraState>,
+    availability: ServerAvailability<'_>,
+    recovered: Option<&RecoveredPosition>,
 ) -> ReportedPosition {
     let status = galera
         .map(|galera| &galera.status)
@@ -238,40 +264,51 @@ fn position(
     if let Some((uuid, seqno)) =
         status.and_then(|status| Some((status.local_state_uuid, status.last_committed?)))
     {
-        return ReportedPosition::At(At {
+        return ReportedPosition::Known(SourcedPosition {
             uuid,
             seqno,
-            from: PositionSource::Sql,
+            source: PositionSource::Sql,
         });
     }
     if galera.is_some() {
         return ReportedPosition::Unknown("its server reports no position".to_owned());
     }
-    let helper = recovered.filter(|recovered| recovered.by == RecoveredBy::Helper);
-    if let Some(recovered) = helper {
-        return recovery(recovered, PositionSource::Recovery);
+
+    let helper_recovery =
+        recovered.filter(|recovered| recovered.recovered_by == RecoveredBy::Helper);
+    if let Some(recovered) = helper_recovery {
+        return position_from_recovery(recovered, PositionSource::Recovery);
     }
+
     let Some(disk) = disk else {
         return ReportedPosition::Unknown("its files could not be read".to_owned());
     };
-    if let Some((uuid, seqno)) = clean(disk) {
-        return ReportedPosition::At(At {
+    if let Some((uuid, seqno)) = graceful_shutdown_position(disk) {
+        return ReportedPosition::Known(SourcedPosition {
             uuid,
             seqno,
-            from: PositionSource::Grastate,
+            source: PositionSource::Grastate,
         });
     }
-    match recovered.map(|recovered| recovery(recovered, PositionSource::StartLog)) {
-        Some(told @ ReportedPosition::At(_)) => told,
-        _ => ReportedPosition::Unknown(why_unknown(disk, standing)),
+
+    match recovered.map(|recovered| position_from_recovery(recovered, PositionSource::StartLog)) {
+        Some(logged_position @ ReportedPosition::Known(_)) => logged_position,
+        _ => ReportedPosition::Unknown(explain_unknown_position(disk, availability)),
     }
 }
 
-fn recovery(recovered: &Recovered, from: PositionSource) -> ReportedPosition {
+fn position_from_recovery(
+    recovered: &RecoveredPosition,
+    source: PositionSource,
+) -> ReportedPosition {
     match &recovered.position {
         Fact::Unknown(why) => ReportedPosition::Unknown(why.to_string()),
-        Fact::Known(found) => match (found.known(), found.seqno) {
-            (Some((uuid, seqno)), _) => ReportedPosition::At(At { uuid, seqno, from }),
+        Fact::Known(found) => match (found.uuid_and_seqno(), found.seqno) {
+            (Some((uuid, seqno)), _) => ReportedPosition::Known(SourcedPosition {
+                uuid,
+                seqno,
+                source,
+            }),
             (None, None) => ReportedPosition::None,
             (None, Some(_)) => ReportedPosition::Unknown(
                 "its data has a zero UUID, so its position cannot be compared".to_owned(),
@@ -280,38 +317,40 @@ fn recovery(recovered: &Recovered, from: PositionSource) -> ReportedPosition {
     }
 }
 
-/// The position that a server saved in a graceful shutdown. One that was killed while Galera was paused has also saved a seqno, but still
-/// has its view file. Its seqno is wrong: in a trial, trusting it lost four acknowledged rows.
-fn clean(disk: &Disk) -> Option<(Uuid, u64)> {
-    let state = disk
-        .grastate
-        .parsed()
-        .filter(|_| disk.gvwstate == StateFile::Absent && disk.process == ServerProcess::None)?;
+/// The position that a server saved in a graceful shutdown. A server that was killed while Galera
+/// was paused has also saved a seqno, but still has its `gvwstate.dat`. That seqno is wrong: in a
+/// trial, trusting it lost four acknowledged rows.
+fn graceful_shutdown_position(disk: &Disk) -> Option<(Uuid, u64)> {
+    let state = disk.grastate.parsed().filter(|_| {
+        disk.gvwstate == StateFile::Absent && disk.process == ServerProcess::NotRunning
+    })?;
     state
         .seqno
         .filter(|_| !state.uuid.is_nil())
         .map(|seqno| (state.uuid, seqno))
 }
 
-fn why_unknown(disk: &Disk, standing: Standing<'_>) -> String {
+fn explain_unknown_position(disk: &Disk, availability: ServerAvailability<'_>) -> String {
     let seqno = disk.grastate.parsed().and_then(|state| state.seqno);
     let why = match (&disk.process, seqno) {
-        (ServerProcess::Running { .. }, _) if standing == Standing::Quiet => {
+        (ServerProcess::Running { .. }, _)
+            if availability == ServerAvailability::NotAcceptingSql =>
+        {
             "its server runs and takes no statements"
         }
         (ServerProcess::Running { .. }, _) => "its server runs",
-        (ServerProcess::None, Some(_)) => {
+        (ServerProcess::NotRunning, Some(_)) => {
             "it has a seqno, and gvwstate.dat shows that its server did not stop cleanly"
         }
-        (ServerProcess::None, None) => {
+        (ServerProcess::NotRunning, None) => {
             "no position was saved (seqno -1): the server was killed, or a later start failed"
         }
     };
     why.to_owned()
 }
 
-fn bars(disk: &Disk) -> Vec<Bar> {
-    let mut bars = Vec::new();
+fn disqualifications(disk: &Disk) -> Vec<Disqualification> {
+    let mut reasons = Vec::new();
     // Older journals contain marks that a donor leaves, too.
     let marks: Vec<String> = disk
         .transfer_markers
@@ -320,22 +359,26 @@ fn bars(disk: &Disk) -> Vec<Bar> {
         .cloned()
         .collect();
     if !marks.is_empty() {
-        bars.push(Bar::HalfCopy(marks));
+        reasons.push(Disqualification::InterruptedTransfer(marks));
     }
-    if !disk.initialised {
-        bars.push(Bar::NoDatabase);
+
+    if !disk.is_initialised {
+        reasons.push(Disqualification::NoDatabase);
     }
     match &disk.grastate {
-        StateFile::Empty => bars.push(Bar::EmptyGrastate),
-        StateFile::Absent if disk.initialised => bars.push(Bar::NoGrastate),
-        StateFile::Malformed { problem, .. } => bars.push(Bar::DamagedGrastate(problem.clone())),
-        StateFile::Parsed(state) if state.uuid.is_nil() => bars.push(Bar::ZeroUuid),
+        StateFile::Empty => reasons.push(Disqualification::EmptyGrastate),
+        StateFile::Absent if disk.is_initialised => reasons.push(Disqualification::NoGrastate),
+        StateFile::Malformed { problem, .. } => {
+            reasons.push(Disqualification::DamagedGrastate(problem.clone()));
+        }
+        StateFile::Parsed(state) if state.uuid.is_nil() => reasons.push(Disqualification::ZeroUuid),
         StateFile::Absent | StateFile::Parsed(_) => {}
     }
-    bars
+
+    reasons
 }
 
-fn safe(disk: &Disk) -> bool {
+fn is_safe_to_bootstrap(disk: &Disk) -> bool {
     match &disk.grastate {
         StateFile::Absent => true,
         StateFile::Parsed(state) => state.safe_to_bootstrap == Some(true),
@@ -343,54 +386,62 @@ fn safe(disk: &Disk) -> bool {
     }
 }
 
-/// What the others have and `chosen` lacks.
-pub(super) fn losses(
+/// The data that the other candidates have and `chosen` lacks.
+pub(super) fn losses_if_chosen(
     chosen: Ordinal,
-    candidates: &BTreeMap<Ordinal, Candidate>,
+    candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> Vec<CandidateLoss> {
     let Some(own) = candidates
         .get(&chosen)
-        .filter(|own| own.trust == Trust::Whole)
+        .filter(|own| own.trust == DirectoryTrust::Complete)
     else {
         return Vec::new();
     };
     let others = || {
         candidates
             .iter()
-            .filter(|(ordinal, other)| **ordinal != chosen && other.counts())
+            .filter(|(ordinal, other)| **ordinal != chosen && other.may_have_unique_data())
     };
+
     let mut losses = Vec::new();
     let mut erased: BTreeMap<Uuid, BTreeSet<Ordinal>> = BTreeMap::new();
     for (ordinal, other) in others() {
-        for uuid in other.histories.difference(&own.histories) {
+        for uuid in other.state_uuids.difference(&own.state_uuids) {
             erased.entry(*uuid).or_default().insert(*ordinal);
         }
     }
     losses.extend(
         erased
             .into_iter()
-            .map(|(uuid, of)| CandidateLoss::History { uuid, of }),
+            .map(|(uuid, members)| CandidateLoss::OtherStateUuid { uuid, members }),
     );
-    if let Some(at) = own.at() {
+
+    if let Some(own_position) = own.known_position() {
         let ahead: BTreeMap<Ordinal, u64> = others()
-            .filter_map(|(ordinal, other)| Some((*ordinal, other.at()?)))
-            .filter(|(_, other)| other.uuid == at.uuid && other.seqno > at.seqno)
+            .filter_map(|(ordinal, other)| Some((*ordinal, other.known_position()?)))
+            .filter(|(_, other)| {
+                other.uuid == own_position.uuid && other.seqno > own_position.seqno
+            })
             .map(|(ordinal, other)| (ordinal, other.seqno))
             .collect();
-        if let Some(to) = ahead.values().copied().max() {
+        if let Some(last_seqno) = ahead.values().copied().max() {
             losses.push(CandidateLoss::WriteSets {
-                of: ahead.into_keys().collect(),
-                from: at.seqno + 1,
-                to,
+                members: ahead.into_keys().collect(),
+                first_seqno: own_position.seqno + 1,
+                last_seqno,
             });
         }
     }
+
     // If its own position is unknown, it is unknown what the others have more than it.
-    let unknown = others()
-        .filter(|(_, other)| other.hides() || (own.at().is_none() && !other.histories.is_empty()));
-    let of: BTreeSet<Ordinal> = unknown.map(|(ordinal, _)| *ordinal).collect();
-    if !of.is_empty() {
-        losses.push(CandidateLoss::Unknown { of });
+    let unknown = others().filter(|(_, other)| {
+        other.may_have_unknown_data()
+            || (own.known_position().is_none() && !other.state_uuids.is_empty())
+    });
+    let members: BTreeSet<Ordinal> = unknown.map(|(ordinal, _)| *ordinal).collect();
+    if !members.is_empty() {
+        losses.push(CandidateLoss::Unknown { members });
     }
+
     losses
 }

@@ -1,14 +1,13 @@
-//! Which member of a Galera cluster that is down may be started first, and what that would lose (safety A1, A3).
+//! Which member of a Galera cluster that is down may be started first, and what that would lose
+//! (safety A1, A3).
 //!
-//! State UUIDs are compared before seqnos. A position counts only from a complete data directory. If a member may have data that no other
-//! one has, and that is unknown, none is elected.
+//! State UUIDs are compared before seqnos. A position counts only if it comes from a complete data
+//! directory. No member is elected while it is unknown whether one has data that all others lack.
 
 mod candidate;
 mod exit;
 mod operator;
 pub mod outside;
-#[cfg(test)]
-mod properties;
 #[cfg(test)]
 mod tests;
 
@@ -16,105 +15,120 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::exit::{Standing, standing};
+use crate::decide::exit::{ServerAvailability, server_availability};
 use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::Why;
-use crate::model::galera::Groups;
+use crate::model::galera::GaleraComponents;
 use crate::model::names::Ordinal;
-use crate::model::recovered::Recovered;
+use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 
 use candidate::{Participant, Participants};
-use outside::Conflict;
+use outside::OutsideConflict;
 
-pub use candidate::{At, Bar, Candidate, CandidateLoss, PositionSource, ReportedPosition, Trust};
-pub use exit::exit;
+pub use candidate::{
+    CandidateLoss, DirectoryTrust, Disqualification, ElectionCandidate, PositionSource,
+    ReportedPosition, SourcedPosition,
+};
+pub use exit::election_exit_code;
 pub use operator::OperatorChoice;
 
-/// The candidates and the result.
+/// The election of the bootstrap node: the candidates and the outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Election {
-    pub candidates: BTreeMap<Ordinal, Candidate>,
+    pub candidates: BTreeMap<Ordinal, ElectionCandidate>,
     pub outcome: ElectionOutcome,
-    /// The member that mariadb-operator would start first, by the rules in its source code, whether it manages this cluster or not.
-    pub operator: OperatorChoice,
+    /// The member that mariadb-operator would start first, by the rules in its source code, whether
+    /// it manages this cluster or not.
+    pub operator_choice: OperatorChoice,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ElectionOutcome {
-    /// These form a primary component. The others join them, and a bootstrap would create a second cluster (safety A1).
-    NotNeeded { primary: BTreeSet<Ordinal> },
-    /// Starting `ordinal` loses nothing that is known. `tied` are at the same position.
+    /// These members form a primary component. The others join them, and a bootstrap would create a
+    /// second cluster (safety A1).
+    NotNeeded { primary_members: BTreeSet<Ordinal> },
+    /// Bootstrapping from `ordinal` loses nothing that is known. The members in `tied` are at the
+    /// same position.
     Elected {
         ordinal: Ordinal,
         tied: BTreeSet<Ordinal>,
     },
-    /// None may be elected.
+    /// No member may be elected, for these reasons.
     Refused(Vec<NoElectionReason>),
 }
 
-/// Why none may be elected.
+/// Why no member may be elected as the bootstrap node.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NoElectionReason {
     /// It is not known which volumes exist.
-    VolumesUnseen(Why),
-    /// Servers run there, or may run, that do not respond: they may be a primary component.
+    VolumesUnknown(Why),
+    /// The servers of these members run, or may run, but do not respond. They may form a primary
+    /// component.
     MayBePrimary(BTreeMap<Ordinal, Why>),
-    /// It is unknown what these contain.
-    Unread(BTreeMap<Ordinal, Why>),
-    /// There is more than one state UUID: seqnos cannot be compared, and the data of the members that are not elected is erased.
-    Histories(BTreeMap<Uuid, BTreeSet<Ordinal>>),
-    /// The files of these do not contain their position.
+    /// The data directories of these members could not be read.
+    FilesUnread(BTreeMap<Ordinal, Why>),
+    /// There is more than one state UUID: seqnos cannot be compared, and the data of the members
+    /// that are not elected is erased.
+    SeveralStateUuids(BTreeMap<Uuid, BTreeSet<Ordinal>>),
+    /// The files of these members do not contain their positions.
     PositionUnknown(BTreeSet<Ordinal>),
-    /// These may not be elected, and have more than the best one that may be: write sets `from..=to`.
-    DistrustedAhead {
+    /// These members may not be elected, but have write sets `first_seqno..=last_seqno` that
+    /// `best`, the most advanced electable member, lacks.
+    UntrustedAhead {
         ordinals: BTreeSet<Ordinal>,
         best: Ordinal,
-        from: u64,
-        to: u64,
+        first_seqno: u64,
+        last_seqno: u64,
     },
     /// No data directory is complete.
-    NoneComplete,
+    NoCompleteDirectory,
     /// Members outside of the StatefulSet may be Primary, or have later data.
-    OutsideMembers(Vec<Conflict>),
+    OutsideMembers(Vec<OutsideConflict>),
 }
 
-/// The election among all members of the snapshot. `recovered`: the results of position recovery, where it was run.
+/// Holds the election among all members of the snapshot. `recovered` has the results of position
+/// recovery, where it was run.
 #[must_use]
-pub fn elect(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) -> Election {
-    let participants = seen.members.iter().map(|(ordinal, member)| {
+pub fn elect_bootstrap_node(
+    snapshot: &Snapshot,
+    recovered: &BTreeMap<Ordinal, RecoveredPosition>,
+) -> Election {
+    let participants = snapshot.members.iter().map(|(ordinal, member)| {
         (
             *ordinal,
             Participant {
                 server: Some(&member.server),
                 files: member.files.known(),
-                standing: standing(seen, *ordinal),
+                availability: server_availability(snapshot, *ordinal),
             },
         )
     });
-    let election = among(seen, &participants.collect(), recovered);
-    let primary: BTreeSet<Ordinal> = Groups::of(seen)
-        .primaries()
+    let election = elect_among(snapshot, &participants.collect(), recovered);
+
+    let primary_members: BTreeSet<Ordinal> = GaleraComponents::from_snapshot(snapshot)
+        .primary_components()
         .flat_map(|component| &component.ordinals)
         .copied()
         .collect();
-    if primary.is_empty() {
+    if primary_members.is_empty() {
         election
     } else {
         Election {
-            outcome: ElectionOutcome::NotNeeded { primary },
+            outcome: ElectionOutcome::NotNeeded { primary_members },
             ..election
         }
     }
 }
 
-/// The election among data directories that were read while no server ran, and those that could not be read. No other ordinal counts.
+/// Holds the election among data directories that were read while no server ran, and those that
+/// could not be read. No other ordinal counts.
 #[must_use]
-pub fn elect_files(
-    seen: &Snapshot,
+pub fn elect_from_files(
+    snapshot: &Snapshot,
     files: &BTreeMap<Ordinal, Disk>,
     unread: &BTreeMap<Ordinal, Why>,
-    recovered: &BTreeMap<Ordinal, Recovered>,
+    recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
     let files: Vec<_> = files
         .iter()
@@ -122,187 +136,214 @@ pub fn elect_files(
             (
                 *ordinal,
                 Disk {
-                    process: ServerProcess::None,
+                    process: ServerProcess::NotRunning,
                     ..disk.clone()
                 },
             )
         })
         .collect();
-    let all = files
+
+    let directories = files
         .iter()
         .map(|(ordinal, disk)| (*ordinal, Ok(disk)))
         .chain(unread.iter().map(|(ordinal, why)| (*ordinal, Err(why))));
-    let participants = all.map(|(ordinal, files)| {
+    let participants = directories.map(|(ordinal, files)| {
         (
             ordinal,
             Participant {
                 server: None,
                 files,
-                standing: Standing::Down,
+                availability: ServerAvailability::Down,
             },
         )
     });
-    among(seen, &participants.collect(), recovered)
+    elect_among(snapshot, &participants.collect(), recovered)
 }
 
-fn among(
-    seen: &Snapshot,
+fn elect_among(
+    snapshot: &Snapshot,
     participants: &Participants<'_>,
-    recovered: &BTreeMap<Ordinal, Recovered>,
+    recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
-    let layout = &seen.objects.stateful_set.layout;
-    let mut candidates: BTreeMap<Ordinal, Candidate> = participants
+    let layout = &snapshot.objects.stateful_set.layout;
+    let mut candidates: BTreeMap<Ordinal, ElectionCandidate> = participants
         .iter()
         .map(|(ordinal, participant)| {
             (
                 *ordinal,
-                candidate::of(layout, participant, recovered.get(ordinal)),
+                candidate::build_candidate(layout, participant, recovered.get(ordinal)),
             )
         })
         .collect();
-    if ended_in_ddl(seen, participants, &candidates) {
+
+    if were_killed_during_ddl(snapshot, participants, &candidates) {
         candidates
             .values_mut()
-            .for_each(|candidate| candidate.trust = Trust::Whole);
+            .for_each(|candidate| candidate.trust = DirectoryTrust::Complete);
     }
+
     let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> = candidates
         .keys()
-        .map(|ordinal| (*ordinal, candidate::losses(*ordinal, &candidates)))
+        .map(|ordinal| (*ordinal, candidate::losses_if_chosen(*ordinal, &candidates)))
         .collect();
     for (ordinal, losses) in losses {
         candidates
             .entry(ordinal)
             .and_modify(|candidate| candidate.losses = losses);
     }
-    let outcome = outcome(seen, participants, &candidates);
-    let operator = operator::choice(seen, participants, recovered);
+
+    let outcome = decide_outcome(snapshot, participants, &candidates);
+    let operator_choice = operator::predict_operator_choice(snapshot, participants, recovered);
     Election {
         candidates,
         outcome,
-        operator,
+        operator_choice,
     }
 }
 
-/// Galera keeps a zero UUID in `grastate.dat` while it executes DDL (11.8, seen). On one member this cannot be told from data that must not be
-/// trusted, but such data has got there by a transfer from another member: if all have it, they were killed during such a statement.
-fn ended_in_ddl(
-    seen: &Snapshot,
+/// Whether all members were killed during DDL. Galera keeps a zero UUID in `grastate.dat` while it
+/// executes DDL (seen on 11.8). On one member this looks like data that must not be trusted, but
+/// such data gets there by a transfer from another member. So if all members have a zero UUID, they
+/// were killed during such a statement.
+fn were_killed_during_ddl(
+    snapshot: &Snapshot,
     participants: &Participants<'_>,
-    candidates: &BTreeMap<Ordinal, Candidate>,
+    candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> bool {
-    let is_zero = |candidate: &Candidate| candidate.trust == Trust::Never(vec![Bar::ZeroUuid]);
-    // A program that marks data as not to be trusted deletes this file; a server that is killed leaves it.
+    let has_zero_uuid = |candidate: &ElectionCandidate| {
+        candidate.trust == DirectoryTrust::Disqualified(vec![Disqualification::ZeroUuid])
+    };
+    // A program that marks data as not to be trusted deletes this file; a server that is killed
+    // leaves it.
     let was_killed = |participant: &Participant<'_>| {
         participant
             .files
             .is_ok_and(|disk| disk.gvwstate != StateFile::Absent)
     };
-    let are_all = seen
+    let has_all_members = snapshot
         .objects
         .stateful_set
-        .wanted()
+        .desired_ordinals()
         .all(|ordinal| candidates.contains_key(&ordinal));
-    are_all
+    has_all_members
         && !candidates.is_empty()
-        && candidates.values().all(is_zero)
+        && candidates.values().all(has_zero_uuid)
         && participants.values().all(was_killed)
 }
 
-fn outcome(
-    seen: &Snapshot,
+fn decide_outcome(
+    snapshot: &Snapshot,
     participants: &Participants<'_>,
-    candidates: &BTreeMap<Ordinal, Candidate>,
+    candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> ElectionOutcome {
-    let reasons = obstacles(seen, participants, candidates);
+    let reasons = election_obstacles(snapshot, participants, candidates);
     if !reasons.is_empty() {
         return ElectionOutcome::Refused(reasons);
     }
-    let whole: BTreeMap<Ordinal, u64> = candidates
+
+    let electable_seqnos: BTreeMap<Ordinal, u64> = candidates
         .iter()
-        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.electable()?.seqno)))
+        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.electable_position()?.seqno)))
         .collect();
-    let best: BTreeSet<Ordinal> = {
-        let highest = whole.values().max();
-        whole
+    let most_advanced: BTreeSet<Ordinal> = {
+        let highest = electable_seqnos.values().max();
+        electable_seqnos
             .iter()
             .filter(|(_, seqno)| Some(*seqno) == highest)
             .map(|(ordinal, _)| *ordinal)
             .collect()
     };
-    let Some(ordinal) = best
+
+    let Some(ordinal) = most_advanced
         .iter()
         .copied()
-        .min_by_key(|ordinal| preference(*ordinal, &candidates[ordinal]))
+        .min_by_key(|ordinal| tie_break_key(*ordinal, &candidates[ordinal]))
     else {
-        return ElectionOutcome::Refused(vec![NoElectionReason::NoneComplete]);
+        return ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory]);
     };
-    if let Some(ahead) = distrusted_ahead(candidates, ordinal, whole[&ordinal]) {
+
+    if let Some(ahead) = find_untrusted_ahead(candidates, ordinal, electable_seqnos[&ordinal]) {
         return ElectionOutcome::Refused(vec![ahead]);
     }
     ElectionOutcome::Elected {
         ordinal,
-        tied: best.into_iter().filter(|tied| *tied != ordinal).collect(),
+        tied: most_advanced
+            .into_iter()
+            .filter(|tied| *tied != ordinal)
+            .collect(),
     }
 }
 
 /// Everything that prevents an election because it is unknown or cannot be compared.
-fn obstacles(
-    seen: &Snapshot,
+fn election_obstacles(
+    snapshot: &Snapshot,
     participants: &Participants<'_>,
-    candidates: &BTreeMap<Ordinal, Candidate>,
+    candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> Vec<NoElectionReason> {
     let mut reasons = Vec::new();
-    if let Err(why) = seen.objects.claims.known() {
-        reasons.push(NoElectionReason::VolumesUnseen(why.clone()));
+    if let Err(why) = snapshot.objects.claims.known() {
+        reasons.push(NoElectionReason::VolumesUnknown(why.clone()));
     }
-    let hidden: BTreeMap<Ordinal, Why> = participants
+
+    let unresponsive: BTreeMap<Ordinal, Why> = participants
         .iter()
         .filter(|(_, participant)| {
-            matches!(participant.standing, Standing::Unseen(_) | Standing::Hung)
+            matches!(
+                participant.availability,
+                ServerAvailability::Unknown(_) | ServerAvailability::Hung
+            )
         })
         .filter_map(|(ordinal, participant)| {
             Some((*ordinal, participant.server?.known().err()?.clone()))
         })
         .collect();
-    if !hidden.is_empty() {
-        reasons.push(NoElectionReason::MayBePrimary(hidden));
+    if !unresponsive.is_empty() {
+        reasons.push(NoElectionReason::MayBePrimary(unresponsive));
     }
-    let unread = unread(candidates);
-    let all_read = unread.is_empty() && seen.objects.claims.known().is_ok();
+
+    let unread = unread_candidates(candidates);
+    let all_read = unread.is_empty() && snapshot.objects.claims.known().is_ok();
     if !unread.is_empty() {
-        reasons.push(NoElectionReason::Unread(unread));
+        reasons.push(NoElectionReason::FilesUnread(unread));
     }
+
     let mut histories: BTreeMap<Uuid, BTreeSet<Ordinal>> = BTreeMap::new();
     for (ordinal, candidate) in candidates {
-        for uuid in &candidate.histories {
+        for uuid in &candidate.state_uuids {
             histories.entry(*uuid).or_default().insert(*ordinal);
         }
     }
     if histories.len() > 1 {
-        reasons.push(NoElectionReason::Histories(histories));
+        reasons.push(NoElectionReason::SeveralStateUuids(histories));
     }
+
     if all_read
         && candidates
             .values()
-            .all(|candidate| candidate.trust != Trust::Whole)
+            .all(|candidate| candidate.trust != DirectoryTrust::Complete)
     {
-        reasons.push(NoElectionReason::NoneComplete);
+        reasons.push(NoElectionReason::NoCompleteDirectory);
         return reasons;
     }
+
     let unknown: BTreeSet<Ordinal> = candidates
         .iter()
-        .filter(|(_, candidate)| candidate.hides() && !matches!(candidate.trust, Trust::Unread(_)))
+        .filter(|(_, candidate)| {
+            candidate.may_have_unknown_data()
+                && !matches!(candidate.trust, DirectoryTrust::Unread(_))
+        })
         .map(|(ordinal, _)| *ordinal)
         .collect();
     if !unknown.is_empty() {
         reasons.push(NoElectionReason::PositionUnknown(unknown));
     }
+
     reasons
 }
 
-fn unread(candidates: &BTreeMap<Ordinal, Candidate>) -> BTreeMap<Ordinal, Why> {
-    let why = |candidate: &Candidate| match &candidate.trust {
-        Trust::Unread(why) => Some(why.clone()),
+fn unread_candidates(candidates: &BTreeMap<Ordinal, ElectionCandidate>) -> BTreeMap<Ordinal, Why> {
+    let why = |candidate: &ElectionCandidate| match &candidate.trust {
+        DirectoryTrust::Unread(why) => Some(why.clone()),
         _ => None,
     };
     candidates
@@ -311,66 +352,69 @@ fn unread(candidates: &BTreeMap<Ordinal, Candidate>) -> BTreeMap<Ordinal, Why> {
         .collect()
 }
 
-fn distrusted_ahead(
-    candidates: &BTreeMap<Ordinal, Candidate>,
+fn find_untrusted_ahead(
+    candidates: &BTreeMap<Ordinal, ElectionCandidate>,
     best: Ordinal,
     seqno: u64,
 ) -> Option<NoElectionReason> {
     let ahead: BTreeMap<Ordinal, u64> = candidates
         .iter()
-        .filter(|(_, candidate)| candidate.counts())
-        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.at()?.seqno)))
+        .filter(|(_, candidate)| candidate.may_have_unique_data())
+        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.known_position()?.seqno)))
         .filter(|(_, other)| *other > seqno)
         .collect();
-    let to = ahead.values().copied().max()?;
-    Some(NoElectionReason::DistrustedAhead {
+
+    let last_seqno = ahead.values().copied().max()?;
+    Some(NoElectionReason::UntrustedAhead {
         ordinals: ahead.into_keys().collect(),
         best,
-        from: seqno + 1,
-        to,
+        first_seqno: seqno + 1,
+        last_seqno,
     })
 }
 
-/// Among equals: first those that shut down gracefully, then the one that left last, then the lowest ordinal.
-fn preference(ordinal: Ordinal, candidate: &Candidate) -> (bool, bool, Ordinal) {
-    let clean = candidate
-        .at()
-        .is_some_and(|at| at.from == PositionSource::Grastate);
-    (!clean, !candidate.safe_to_bootstrap, ordinal)
+/// The sort key among members at the same position: first those that shut down gracefully, then the
+/// one that left last, then the lowest ordinal.
+fn tie_break_key(ordinal: Ordinal, candidate: &ElectionCandidate) -> (bool, bool, Ordinal) {
+    let is_graceful = candidate
+        .known_position()
+        .is_some_and(|position| position.source == PositionSource::Grastate);
+    (!is_graceful, !candidate.safe_to_bootstrap, ordinal)
 }
 
 impl Election {
     /// Members whose files could not be read, and why.
     #[must_use]
-    pub fn unread(&self) -> BTreeMap<Ordinal, Why> {
-        unread(&self.candidates)
+    pub fn unread_members(&self) -> BTreeMap<Ordinal, Why> {
+        unread_candidates(&self.candidates)
     }
 
-    /// Whether the files of each member were read, or are known not to exist. Before that, no position may be recovered, because that
-    /// writes (safety A4).
+    /// Whether the files of every member were read, or are known not to exist. Until then no
+    /// position may be recovered, because recovery writes to the data directory (safety A4).
     #[must_use]
-    pub fn all_read(&self) -> bool {
-        !self.candidates.is_empty() && self.unread().is_empty()
+    pub fn are_all_files_read(&self) -> bool {
+        !self.candidates.is_empty() && self.unread_members().is_empty()
     }
 
-    /// Members whose position only a recovery can show, and where it was not tried: not beside a running server, nor in an incomplete SST
-    /// or an empty directory (safety A4).
+    /// The members that need position recovery and have not had it. Excludes running servers,
+    /// incomplete SSTs and empty directories (safety A4).
     #[must_use]
-    pub fn to_recover(&self) -> BTreeSet<Ordinal> {
+    pub fn members_needing_recovery(&self) -> BTreeSet<Ordinal> {
         let ElectionOutcome::Refused(reasons) = &self.outcome else {
             return BTreeSet::new();
         };
-        let hidden = reasons.iter().find_map(|reason| match reason {
+
+        let unknown_positions = reasons.iter().find_map(|reason| match reason {
             NoElectionReason::PositionUnknown(ordinals) => Some(ordinals),
             _ => None,
         });
-        let to_try = |ordinal: &&Ordinal| {
-            self.candidates[*ordinal].is_at_rest && !self.candidates[*ordinal].recovery_tried
+        let can_try = |ordinal: &&Ordinal| {
+            self.candidates[*ordinal].is_at_rest && !self.candidates[*ordinal].was_recovery_tried
         };
-        hidden
+        unknown_positions
             .into_iter()
             .flatten()
-            .filter(to_try)
+            .filter(can_try)
             .copied()
             .collect()
     }

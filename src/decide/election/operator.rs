@@ -1,40 +1,44 @@
-//! The member that mariadb-operator would start first, by the rules in its source code (25.10): the first one whose file says
-//! `safe_to_bootstrap: 1`, else the one with the highest seqno, and among equals the highest ordinal. It does not compare state UUIDs.
+//! The member that mariadb-operator would start first, by the rules in its source code (25.10): the
+//! first one whose file says `safe_to_bootstrap: 1`, else the one with the highest seqno, and among
+//! equals the highest ordinal. It does not compare state UUIDs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
-use crate::model::recovered::{Recovered, RecoveredBy};
+use crate::model::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::snapshot::Snapshot;
 
 use super::candidate::Participants;
 
+/// The member that mariadb-operator would bootstrap from, and by which of its rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorChoice {
-    /// `forceClusterBootstrapInPod` names it, whatever data it has.
+    /// `forceClusterBootstrapInPod` names this member, whatever data it has.
     Forced(Ordinal),
-    /// Its file says `safe_to_bootstrap: 1`. Nothing else counts.
-    BySafe(Ordinal),
-    /// The highest seqno, whatever the state UUID.
+    /// The `grastate.dat` of this member says `safe_to_bootstrap: 1`. Nothing else counts.
+    BySafeToBootstrap(Ordinal),
+    /// This member has the highest seqno, whatever its state UUID is.
     BySeqno { ordinal: Ordinal, seqno: u64 },
-    /// The operator scales the StatefulSet to 0 and first recovers the positions of these.
+    /// The operator scales the StatefulSet to 0, and first recovers the positions of these members.
     RecoversFirst(BTreeSet<Ordinal>),
 }
 
-pub(super) fn choice(
-    seen: &Snapshot,
+pub(super) fn predict_operator_choice(
+    snapshot: &Snapshot,
     participants: &Participants<'_>,
-    recovered: &BTreeMap<Ordinal, Recovered>,
+    recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> OperatorChoice {
-    let forced = seen
+    let forced = snapshot
         .objects
         .manager
-        .view()
-        .and_then(|view| view.spec.force_bootstrap_in.as_deref());
-    if let Some(ordinal) = forced.and_then(|pod| Ordinal::of_pod(&seen.target.name, pod)) {
+        .operator_view()
+        .and_then(|view| view.spec.force_bootstrap_pod.as_deref());
+    if let Some(ordinal) = forced.and_then(|pod| Ordinal::from_pod_name(&snapshot.target.name, pod))
+    {
         return OperatorChoice::Forced(ordinal);
     }
+
     let states: BTreeMap<Ordinal, &Grastate> = participants
         .iter()
         .filter_map(|(ordinal, participant)| {
@@ -45,35 +49,40 @@ pub(super) fn choice(
         .iter()
         .find(|(_, state)| state.safe_to_bootstrap == Some(true))
     {
-        return OperatorChoice::BySafe(*ordinal);
+        return OperatorChoice::BySafeToBootstrap(*ordinal);
     }
-    let helper = |ordinal: &Ordinal| {
+
+    let recovered_position = |ordinal: &Ordinal| {
         let recovered = recovered
             .get(ordinal)
-            .filter(|recovered| recovered.by == RecoveredBy::Helper)?;
+            .filter(|recovered| recovered.recovered_by == RecoveredBy::Helper)?;
         recovered.position.known().ok()
     };
-    let seqno = |ordinal: &Ordinal| {
+    let seqno_of = |ordinal: &Ordinal| {
         states
             .get(ordinal)
             .and_then(|state| state.seqno)
-            .or_else(|| helper(ordinal)?.seqno)
+            .or_else(|| recovered_position(ordinal)?.seqno)
     };
     // Members without a position in their database are skipped.
-    let skipped = |ordinal: &Ordinal| {
-        helper(ordinal).is_some_and(|found| found.uuid.is_nil() && found.seqno.is_none())
+    let is_skipped = |ordinal: &Ordinal| {
+        recovered_position(ordinal)
+            .is_some_and(|found| found.uuid.is_nil() && found.seqno.is_none())
     };
-    let open: BTreeSet<Ordinal> = participants
+
+    let without_position: BTreeSet<Ordinal> = participants
         .keys()
-        .filter(|ordinal| seqno(ordinal).is_none() && !skipped(ordinal))
+        .filter(|ordinal| seqno_of(ordinal).is_none() && !is_skipped(ordinal))
         .copied()
         .collect();
     let best = participants
         .keys()
-        .filter_map(|ordinal| Some((seqno(ordinal)?, *ordinal)))
+        .filter_map(|ordinal| Some((seqno_of(ordinal)?, *ordinal)))
         .max();
     match best {
-        Some((seqno, ordinal)) if open.is_empty() => OperatorChoice::BySeqno { ordinal, seqno },
-        _ => OperatorChoice::RecoversFirst(open),
+        Some((seqno, ordinal)) if without_position.is_empty() => {
+            OperatorChoice::BySeqno { ordinal, seqno }
+        }
+        _ => OperatorChoice::RecoversFirst(without_position),
     }
 }

@@ -1,4 +1,4 @@
-//! Helpers that mount a PVC with backups, and helpers in which a temporary server runs on one.
+//! Helper pods that mount a PVC with backups, or run a temporary server on a backup.
 
 use serde_json::{Value, json};
 
@@ -6,23 +6,25 @@ use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 
-use super::containers::small;
-use super::manifest::without_token;
-use super::variables::list;
-use super::{Helper, HelperKind, Template};
+use super::containers::small_container;
+use super::manifest::remove_service_account_token;
+use super::variables::array_items;
+use super::{Helper, HelperBuilder, HelperKind};
 
-/// Ends the pod some time after the last command in it: the program that needs it may have died.
-const STAND: &str = include_str!("stand.sh");
+/// The script that keeps a helper pod running. It exits some time after the last exec, because the
+/// plugin may have died.
+const IDLE_SCRIPT: &str = include_str!("stand.sh");
 
 /// Where the PVC with backups is mounted.
-pub const BACKUPS: &str = "/kubectl-mariadb/backups";
+pub const BACKUPS_MOUNT_PATH: &str = "/kubectl-mariadb/backups";
 /// Where a temporary server has its files.
-pub const DRILL: &str = "/kubectl-mariadb/server";
-/// The account of a temporary server, where the scripts look for it.
-const ACCOUNT: &str = "kubectl-mariadb";
+pub const TEMPORARY_SERVER_PATH: &str = "/kubectl-mariadb/server";
+/// The account of a temporary server. The scripts read it from `MARIADB_ROOT_USER`.
+const TEMPORARY_SERVER_ACCOUNT: &str = "kubectl-mariadb";
 
-/// The beginnings of the options of a server that describe its data.
-const FILE_OPTIONS: [&str; 9] = [
+/// Prefixes of the server options that describe the data. A temporary server inherits these
+/// options.
+const DATA_OPTION_PREFIXES: [&str; 9] = [
     "--relay",
     "--character",
     "--collation",
@@ -34,18 +36,18 @@ const FILE_OPTIONS: [&str; 9] = [
     "--lower",
 ];
 
-/// Where a temporary server has its files.
-pub enum DrillVolume {
-    /// On the disk of its node.
-    Node,
-    /// On a PVC with this spec, which is deleted with the pod.
+/// The volume that holds the files of a temporary server.
+pub enum TemporaryServerVolume {
+    /// An `emptyDir` on the disk of the node.
+    NodeDisk,
+    /// An ephemeral PVC with this spec, which is deleted with the pod.
     Ephemeral(Value),
-    Claim(String),
+    ExistingClaim(String),
 }
 
 /// The requested size in the spec of a PVC.
 #[must_use]
-pub fn claim_size(spec: &Value) -> Option<u64> {
+pub fn requested_claim_size(spec: &Value) -> Option<u64> {
     spec["resources"]["requests"]["storage"]
         .as_str()?
         .parse::<Quantity>()
@@ -55,180 +57,200 @@ pub fn claim_size(spec: &Value) -> Option<u64> {
         .ok()
 }
 
-/// The spec of a new PVC like one with `spec`. `snapshot`: the name and the size of a VolumeSnapshot for its contents.
+/// The spec of a new PVC with the access modes, size, class and volume mode of `spec`. `snapshot`
+/// is the name and size of a VolumeSnapshot to fill it from.
 #[must_use]
-pub fn claim_like(spec: &Value, snapshot: Option<(&str, u64)>) -> Value {
+pub fn clone_claim_spec(spec: &Value, snapshot: Option<(&str, u64)>) -> Value {
     let fields = ["accessModes", "resources", "storageClassName", "volumeMode"]
         .into_iter()
         .filter(|field| !spec[field].is_null());
-    let mut new: Value = fields.map(|field| (field, spec[field].clone())).collect();
+    let mut new_spec: Value = fields.map(|field| (field, spec[field].clone())).collect();
+
     if let Some((name, size)) = snapshot {
-        new["dataSource"] =
+        new_spec["dataSource"] =
             json!({"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": name});
-        if claim_size(spec) < Some(size) {
-            new["resources"] = json!({"requests": {"storage": size.to_string()}});
+        if requested_claim_size(spec) < Some(size) {
+            new_spec["resources"] = json!({"requests": {"storage": size.to_string()}});
         }
     }
-    new
+
+    new_spec
 }
 
-impl Template<'_> {
-    /// A helper that mounts the PVC `claim`, to read backups or to write them. `mark`: so that several can run at once.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn store(&self, mark: &str, claim: &str, writes: bool) -> Result<Helper, String> {
-        let (volume, mount) = mounted(claim, writes);
-        let mut helper = self.standing(
-            (HelperKind::Store, mark),
+impl HelperBuilder<'_> {
+    /// Builds a helper that mounts the PVC `claim`, to read or write backups. `name_suffix` lets
+    /// several of them run at once.
+    pub fn backup_storage_helper(
+        &self,
+        name_suffix: &str,
+        claim: &str,
+        is_writable: bool,
+    ) -> Result<Helper, String> {
+        let (volume, mount) = backup_volume_and_mount(claim, is_writable);
+        let mut helper = self.idle_helper(
+            (HelperKind::BackupStorage, name_suffix),
             None,
             &[mount],
             &[volume],
-            !writes,
+            !is_writable,
         )?;
-        helper.claims = vec![(claim.to_owned(), writes)];
-        self.with_room(helper)
+
+        helper.claims = vec![(claim.to_owned(), is_writable)];
+        self.with_server_limits(helper)
     }
 
-    /// A helper that mounts the data directory of an ordinal, and the PVC `claim` for an archive of it. `pod`: that of the ordinal.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn archiver(
+    /// Builds a helper that mounts the data directory of an ordinal, and the PVC `claim` for an
+    /// archive of it. `pod` is the pod of that ordinal.
+    pub fn archive_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
         claim: &str,
     ) -> Result<Helper, String> {
-        let mut helper = self.changer(
+        let mut helper = self.data_writing_helper(
             ordinal,
-            HelperKind::Store,
+            HelperKind::BackupStorage,
             pod,
             datadir,
-            &standing_command(),
+            &idle_command(),
         )?;
-        let (volume, mount) = mounted(claim, true);
-        for (path, more) in [("/volumes", volume), ("/containers/0/volumeMounts", mount)] {
-            let list = helper.job["spec"]["template"]["spec"]
+
+        let (volume, mount) = backup_volume_and_mount(claim, true);
+        for (path, entry) in [("/volumes", volume), ("/containers/0/volumeMounts", mount)] {
+            let list = helper.job_manifest["spec"]["template"]["spec"]
                 .pointer_mut(path)
                 .and_then(Value::as_array_mut);
-            list.ok_or("its pod has no volumes")?.push(more);
+            list.ok_or("its pod has no volumes")?.push(entry);
         }
+
         helper.claims.push((claim.to_owned(), true));
-        self.with_room(helper)
+        self.with_server_limits(helper)
     }
 
-    /// A helper for a temporary server. `claim`: the PVC with the backup. `image`: another one than that of the cluster.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn drill(
+    /// Builds a helper that runs a temporary server. `claim` is the PVC with the backup. `image`
+    /// overrides the image of the cluster.
+    pub fn temporary_server_helper(
         &self,
-        mark: &str,
-        volume: &DrillVolume,
+        name_suffix: &str,
+        volume: &TemporaryServerVolume,
         claim: Option<&str>,
         image: Option<&str>,
     ) -> Result<Helper, String> {
         let volume = match volume {
-            DrillVolume::Node => json!({"name": "server", "emptyDir": {}}),
-            DrillVolume::Ephemeral(spec) => {
+            TemporaryServerVolume::NodeDisk => json!({"name": "server", "emptyDir": {}}),
+            TemporaryServerVolume::Ephemeral(spec) => {
                 json!({"name": "server", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}})
             }
-            DrillVolume::Claim(name) => {
+            TemporaryServerVolume::ExistingClaim(name) => {
                 json!({"name": "server", "persistentVolumeClaim": {"claimName": name}})
             }
         };
-        let (mut volumes, mut mounts) = (
-            vec![volume],
-            vec![json!({"name": "server", "mountPath": DRILL})],
-        );
+        let mut volumes = vec![volume];
+        let mut mounts = vec![json!({"name": "server", "mountPath": TEMPORARY_SERVER_PATH})];
+
         // A server needs the keys of an encrypted database.
-        for (mount, volume) in self.configuration() {
+        for (mount, volume) in self.configuration_mounts() {
             let mut volume = volume.clone();
-            without_token(&mut volume);
+            remove_service_account_token(&mut volume);
             mounts.push(mount.clone());
             if !volumes.contains(&volume) {
                 volumes.push(volume);
             }
         }
+
         if let Some(claim) = claim {
-            // Its source makes the volume read-only.
-            let (volume, mount) = mounted(claim, false);
+            // The volume source is read-only, so the mount is, too.
+            let (volume, mount) = backup_volume_and_mount(claim, false);
             volumes.push(volume);
             mounts.push(mount);
         }
-        let mut helper =
-            self.standing((HelperKind::Drill, mark), image, &mounts, &volumes, false)?;
-        helper.claims = claim
-            .map(|claim| (claim.to_owned(), false))
-            .into_iter()
-            .collect();
-        let database = self.database()?;
-        let words = list(&database["command"])
-            .chain(list(&database["args"]))
+
+        let mut helper = self.idle_helper(
+            (HelperKind::TemporaryServer, name_suffix),
+            image,
+            &mounts,
+            &volumes,
+            false,
+        )?;
+        if let Some(claim) = claim {
+            helper.claims.push((claim.to_owned(), false));
+        }
+
+        let database = self.database_container()?;
+        let words = array_items(&database["command"])
+            .chain(array_items(&database["args"]))
             .filter_map(Value::as_str)
             .flat_map(str::split_whitespace);
         let options: Vec<&str> = words
-            .filter(|word| FILE_OPTIONS.iter().any(|start| word.starts_with(start)))
+            .filter(|word| {
+                DATA_OPTION_PREFIXES
+                    .iter()
+                    .any(|start| word.starts_with(start))
+            })
             .collect();
-        helper.job["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": "MARIADB_ROOT_USER", "value": ACCOUNT}, {"name": "SERVER_OPTIONS", "value": options.join("\n")}]);
-        self.with_room(helper)
+        helper.job_manifest["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": "MARIADB_ROOT_USER", "value": TEMPORARY_SERVER_ACCOUNT}, {"name": "SERVER_OPTIONS", "value": options.join("\n")}]);
+
+        self.with_server_limits(helper)
     }
 
-    /// With the limits of a server in place of those of a small program. It must not displace other pods.
-    fn with_room(&self, mut helper: Helper) -> Result<Helper, String> {
-        let spec = &mut helper.job["spec"]["template"]["spec"];
-        let limits = &self.database()?["resources"]["limits"];
+    /// Gives a helper the resource limits of the database container instead of the small default
+    /// ones. Removes its priority class, because it must not preempt other pods.
+    fn with_server_limits(&self, mut helper: Helper) -> Result<Helper, String> {
+        let spec = &mut helper.job_manifest["spec"]["template"]["spec"];
+        let limits = &self.database_container()?["resources"]["limits"];
         spec["containers"][0]["resources"] = json!({"requests": {"cpu": "10m", "memory": "32Mi"}});
         if !limits.is_null() {
             spec["containers"][0]["resources"]["limits"] = limits.clone();
         }
+
         if let Some(spec) = spec.as_object_mut() {
             spec.remove("priorityClassName");
         }
         Ok(helper)
     }
 
-    /// A helper that waits for commands by exec.
-    fn standing(
+    /// Builds a helper that idles, so that commands can be run in it by exec.
+    fn idle_helper(
         &self,
-        (kind, mark): (HelperKind, &str),
+        (kind, name_suffix): (HelperKind, &str),
         image: Option<&str>,
         mounts: &[Value],
         volumes: &[Value],
         read_only: bool,
     ) -> Result<Helper, String> {
-        let database = self.database()?;
-        let image = image.map_or_else(|| self.image(database, None), str::to_owned);
-        let command = standing_command();
-        let container = small(
+        let database = self.database_container()?;
+        let image = image.map_or_else(|| self.member_image(database, None), str::to_owned);
+        let command = idle_command();
+        let container = small_container(
             database,
             &image,
             &command,
             mounts.iter().collect(),
             read_only,
         );
-        let mut spec = self.pod_spec(None);
+
+        let mut spec = self.base_pod_spec(None);
         spec["containers"] = json!([container]);
         spec["volumes"] = json!(volumes);
-        let mut helper = self.unclaimed(Ordinal(self.set.start), kind, &image, &spec);
-        helper.name = format!("{}-{mark}", helper.name);
-        helper.job["metadata"]["name"] = json!(helper.name);
+
+        let mut helper =
+            self.helper_from_spec(Ordinal(self.set.start_ordinal), kind, &image, &spec);
+        helper.name = format!("{}-{name_suffix}", helper.name);
+        helper.job_manifest["metadata"]["name"] = json!(helper.name);
         Ok(helper)
     }
 }
 
-/// The command of a helper that waits for commands by exec.
-pub(super) fn standing_command() -> Value {
-    json!(["sh", "-c", STAND, "stand", BACKUPS])
+/// The container command of a helper that idles, so that commands can be run in it by exec.
+pub(super) fn idle_command() -> Value {
+    json!(["sh", "-c", IDLE_SCRIPT, "stand", BACKUPS_MOUNT_PATH])
 }
 
-/// The volume of a PVC with backups, and its mount.
-pub(super) fn mounted(claim: &str, writes: bool) -> (Value, Value) {
-    let volume = json!({"name": "kubectl-mariadb-backups", "persistentVolumeClaim": {"claimName": claim, "readOnly": !writes}});
+pub(super) fn backup_volume_and_mount(claim: &str, is_writable: bool) -> (Value, Value) {
+    let volume = json!({"name": "kubectl-mariadb-backups", "persistentVolumeClaim": {"claimName": claim, "readOnly": !is_writable}});
     (
         volume,
-        json!({"name": "kubectl-mariadb-backups", "mountPath": BACKUPS}),
+        json!({"name": "kubectl-mariadb-backups", "mountPath": BACKUPS_MOUNT_PATH}),
     )
 }

@@ -1,42 +1,46 @@
-//! The one container of a helper pod.
+//! The main container of a helper pod.
 
 use serde_json::{Value, json};
 
-use super::manifest::CONTAINER;
-use super::variables::list;
+use super::manifest::HELPER_CONTAINER;
+use super::variables::array_items;
 
-/// Runs position recovery with the options of the StatefulSet. Repeats the checks of the data directory: it may have changed since.
-const RECOVER: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
+/// The script that recovers a position with the server options of the StatefulSet. It checks the
+/// data directory again, which may have changed since it was read.
+const RECOVER_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
 
-/// A small container with the PVCs and the user of the database container.
-pub(super) fn small(
-    database: &Value,
+/// Builds a container with small resource limits and the security context of the database
+/// container.
+pub(super) fn small_container(
+    database_container: &Value,
     image: &str,
     command: &Value,
     mounts: Vec<&Value>,
     read_only: bool,
 ) -> Value {
-    let mounted = |mount: &Value| {
+    let with_access_mode = |mount: &Value| {
         let mut mount = mount.clone();
         mount["readOnly"] = json!(read_only);
         mount
     };
+
     let mut container = json!({
-        "name": CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
+        "name": HELPER_CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
         "command": command,
-        "volumeMounts": mounts.into_iter().map(mounted).collect::<Vec<_>>(),
+        "volumeMounts": mounts.into_iter().map(with_access_mode).collect::<Vec<_>>(),
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"cpu": "500m", "memory": "128Mi"}},
     });
-    if !database["securityContext"].is_null() {
-        container["securityContext"] = database["securityContext"].clone();
+    if !database_container["securityContext"].is_null() {
+        container["securityContext"] = database_container["securityContext"].clone();
     }
+
     container
 }
 
-pub(super) fn recoverer(database: &Value, image: &str, datadir: &str) -> Value {
+pub(super) fn recovery_container(database_container: &Value, image: &str, datadir: &str) -> Value {
     let mut container = json!({
-        "name": CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
-        "command": ["sh", "-c", RECOVER, "recover", datadir],
+        "name": HELPER_CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
+        "command": ["sh", "-c", RECOVER_SCRIPT, "recover", datadir],
     });
     for field in [
         "env",
@@ -47,11 +51,13 @@ pub(super) fn recoverer(database: &Value, image: &str, datadir: &str) -> Value {
         "workingDir",
         "volumeDevices",
     ] {
-        if !database[field].is_null() {
-            container[field] = database[field].clone();
+        if !database_container[field].is_null() {
+            container[field] = database_container[field].clone();
         }
     }
-    // A PVC that is mounted there holds configuration, such as that of mariadb-operator: the server only reads it.
+
+    // A PVC under `/etc/` holds configuration, such as that of mariadb-operator. The server only
+    // reads it.
     for mount in container["volumeMounts"]
         .as_array_mut()
         .into_iter()
@@ -64,16 +70,18 @@ pub(super) fn recoverer(database: &Value, image: &str, datadir: &str) -> Value {
             mount["readOnly"] = json!(true);
         }
     }
-    let options = list(&database["command"])
-        .chain(list(&database["args"]))
+
+    let options = array_items(&database_container["command"])
+        .chain(array_items(&database_container["args"]))
         .filter_map(Value::as_str);
-    // Options of the server itself, without a bootstrap switch.
-    let own = options.filter(|word| {
+    // Keep the options of the server itself, except for the bootstrap switch.
+    let server_options = options.filter(|word| {
         word.starts_with("--") && !word.replace('_', "-").starts_with("--wsrep-new-cluster")
     });
-    let words: Vec<Value> = own.map(|word| json!(word)).collect();
+    let words: Vec<Value> = server_options.map(|word| json!(word)).collect();
     if let Some(command) = container["command"].as_array_mut() {
         command.extend(words);
     }
+
     container
 }

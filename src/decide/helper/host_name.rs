@@ -8,23 +8,24 @@ use crate::model::snapshot::Snapshot;
 use super::Helper;
 
 impl Helper {
-    /// The same helper under the name of the lowest ordinal. `None`: it has that name already, or
-    /// the name selects the data directory on the volume.
+    /// A copy of this helper with the host name of the lowest ordinal. `None` if it already has
+    /// that name, or if the host name selects the data directory on the volume.
     #[must_use]
-    pub fn under_first_host_name(&self, snapshot: &Snapshot) -> Option<Self> {
+    pub fn with_first_host_name(&self, snapshot: &Snapshot) -> Option<Self> {
         // `ordinals.start` may be shifted by an earlier bootstrap of the same recovery.
         let set = &snapshot.objects.stateful_set;
         let claims = snapshot.objects.claims.known().into_iter().flatten();
         let first: Ordinal = claims
             .filter_map(|claim| set.ordinal_of_claim(&claim.name))
             .min()?;
-        if first == self.ordinal || set.layout.folder_by_pod {
+        if first == self.ordinal || set.layout.has_subpath_per_pod {
             return None;
         }
 
-        let (own_name, first_name) = (self.ordinal.pod(&set.name), first.pod(&set.name));
+        let own_name = self.ordinal.pod_name(&set.name);
+        let first_name = first.pod_name(&set.name);
         let mut renamed = self.clone();
-        let spec = &mut renamed.job["spec"]["template"]["spec"];
+        let spec = &mut renamed.job_manifest["spec"]["template"]["spec"];
         spec["hostname"] = json!(first_name);
 
         for kind in ["containers", "initContainers"] {
@@ -34,6 +35,7 @@ impl Helper {
                 variable["value"] = json!(first_name);
             }
         }
+
         Some(renamed)
     }
 }

@@ -4,158 +4,163 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::model::grastate::Grastate;
-use crate::model::kubernetes::{Owner, Pod, StatefulSet};
+use crate::model::kubernetes::{ControllerRef, Pod, StatefulSet};
 use crate::model::names::Ordinal;
 
-use super::containers::{recoverer, small};
-use super::variables::{for_paths, list, name_as, push};
-use super::{Helper, HelperKind, StateChange};
+use super::containers::{recovery_container, small_container};
+use super::variables::{array_items, copy_sub_path_variables, push_item, set_pod_name_variables};
+use super::{GrastateChange, Helper, HelperKind};
 
-/// The container of a helper pod that does the work.
-pub const CONTAINER: &str = "helper";
-/// Marks every helper pod and Job; the value is its kind. No Service, PodDisruptionBudget or StatefulSet selects by it.
+/// The name of the main container of a helper pod.
+pub const HELPER_CONTAINER: &str = "helper";
+/// The label of every helper pod and Job, with the helper's kind as its value. No Service,
+/// PodDisruptionBudget or StatefulSet selects by it.
 pub const HELPER_LABEL: &str = "kubectl-mariadb/helper";
-/// The StatefulSet that a helper belongs to.
-pub const SET_LABEL: &str = "kubectl-mariadb/set";
+/// The label that names the StatefulSet that a helper belongs to.
+pub const STATEFUL_SET_LABEL: &str = "kubectl-mariadb/set";
 
-/// How long a Job stays after its end, so that its log can be read.
-const KEPT_SECONDS: u64 = 60;
+/// How long a finished Job is kept, so that its log can be read.
+const FINISHED_JOB_TTL_SECONDS: u64 = 60;
 
-/// Names of Jobs are limited to 63 characters, and their pods get five more.
-const LONGEST_SET: usize = 40;
+/// How much of a StatefulSet's name is used in helper names. Job names are limited to 63
+/// characters, and their pods get five more.
+const MAX_SET_NAME_LENGTH: usize = 40;
 
-/// An empty directory instead of the data.
-pub(super) const SCRATCH: &str = "kubectl-mariadb-scratch";
+/// The name of the `emptyDir` volume that init containers get instead of the data volume.
+pub(super) const SCRATCH_VOLUME: &str = "kubectl-mariadb-scratch";
 
-/// Keeps the pod running for exec; ends at once on SIGTERM.
-const WAIT: &str = "trap 'exit 0' TERM INT; sleep \"$1\" & wait";
+/// The script that keeps a pod running for exec. It exits at once on SIGTERM.
+const SLEEP_SCRIPT: &str = "trap 'exit 0' TERM INT; sleep \"$1\" & wait";
 
-/// Writes `grastate.dat` if it still has the contents that were read, and prints the new ones.
-const WRITE: &str = include_str!("write.sh");
+/// The script that writes `grastate.dat` if it still has the expected contents, and prints the new
+/// ones.
+const WRITE_GRASTATE_SCRIPT: &str = include_str!("write.sh");
 
-/// Writes `gvwstate.dat`.
-const FORM: &str = include_str!("form.sh");
+const WRITE_GVWSTATE_SCRIPT: &str = include_str!("form.sh");
 
-/// Marks the data in a data directory as invalid, also while a server runs on it.
-const RESET: &str = include_str!("reset.sh");
+/// The script that marks a data directory as invalid, even while a server runs on it.
+const RESET_POSITION_SCRIPT: &str = include_str!("reset.sh");
 
-/// Prints the version of the server in an image. `$1`: the Galera library that is required; empty: none.
-const TRY: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld /usr/sbin/mariadbd /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/mariadb/sbin/mysqld; do \
+/// The script that prints the version of the server in an image. `$1` is the required Galera
+/// library, or empty.
+const CHECK_IMAGE_SCRIPT: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld /usr/sbin/mariadbd /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/mariadb/sbin/mysqld; do \
                    command -v \"$server\" >/dev/null 2>&1 && exec \"$server\" --no-defaults --version; done; echo 'no server program is in the usual places'";
 
-/// The Job of a helper, with the `spec` of its pod.
+/// Builds the Job manifest of a helper from the `spec` of its pod.
 pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
     let labels =
         json!({HELPER_LABEL: kind.name(), "app.kubernetes.io/managed-by": "kubectl-mariadb"});
-    let metadata = without_sidecars(labels, json!({}));
-    let (labels, annotations) = (&metadata["labels"], &metadata["annotations"]);
+    let metadata = metadata_without_sidecars(labels, json!({}));
+    let labels = &metadata["labels"];
+    let annotations = &metadata["annotations"];
+
     json!({
         "apiVersion": "batch/v1", "kind": "Job",
         "metadata": {"name": name, "labels": labels, "annotations": annotations},
         "spec": {
             "parallelism": 1, "completions": 1, "backoffLimit": 0,
-            // Also for a pod that is never scheduled: the deadline of the pod itself begins only on a node.
+            // This also covers a pod that is never scheduled: the pod's own deadline starts only on
+            // a node.
             "activeDeadlineSeconds": kind.lifetime().as_secs(),
-            "ttlSecondsAfterFinished": KEPT_SECONDS,
+            "ttlSecondsAfterFinished": FINISHED_JOB_TTL_SECONDS,
             "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec},
         },
     })
 }
 
-/// `spec.template` of the StatefulSet, and the StatefulSet itself.
+/// Builds helper pods from the pod template of a StatefulSet.
 #[derive(Clone, Copy, Debug)]
-pub struct Template<'a> {
+pub struct HelperBuilder<'a> {
     pub set: &'a StatefulSet,
-    /// `spec.template` as the API server wrote it.
-    pub template: &'a Value,
+    /// The StatefulSet's `spec.template`, as the API server returned it.
+    pub pod_template: &'a Value,
 }
 
-impl Template<'_> {
-    /// A helper for one ordinal. `pod`: the pod of the ordinal, if there is one. `datadir`: as an earlier helper found it.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn helper(
+impl HelperBuilder<'_> {
+    /// Builds a helper that reads the volume of one ordinal, or recovers its position. `pod` is the
+    /// pod of that ordinal, if any. `datadir` is the data directory that an earlier helper found.
+    pub fn volume_helper(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,
         pod: Option<&Pod>,
         datadir: Option<&str>,
     ) -> Result<Helper, String> {
-        let database = self.database()?;
-        let image = self.image(database, pod);
-        if kind == HelperKind::Recover {
+        let database = self.database_container()?;
+        let image = self.member_image(database, pod);
+
+        if kind == HelperKind::RecoverPosition {
             let datadir = datadir
                 .ok_or("its data directory was not found, and recovery would use another one")?;
-            let initial = self.initial(database, data_volume(database, datadir));
-            return self.assembled(
+            let init_containers =
+                self.required_init_containers(database, data_volume_name(database, datadir));
+            return self.assemble_helper(
                 ordinal,
                 kind,
                 pod,
                 &image,
-                recoverer(database, &image, datadir),
-                &initial,
+                recovery_container(database, &image, datadir),
+                &init_containers,
             );
         }
+
         let command = json!([
             "sh",
             "-c",
-            WAIT,
+            SLEEP_SCRIPT,
             "sh",
             kind.lifetime().as_secs().to_string()
         ]);
-        let container = small(
+        let container = small_container(
             database,
             &image,
             &command,
-            self.claimed(ordinal, kind, database),
+            self.claim_mounts(ordinal, kind, database),
             true,
         );
-        self.assembled(ordinal, kind, pod, &image, container, &[])
+
+        self.assemble_helper(ordinal, kind, pod, &image, container, &[])
     }
 
-    /// A helper that makes `change` in the data directory of one ordinal.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn writer(
+    /// Builds a helper that applies `change` to the `grastate.dat` of one ordinal.
+    pub fn write_grastate_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
-        change: &StateChange,
+        change: &GrastateChange,
     ) -> Result<Helper, String> {
         let text =
             |state: &Option<Grastate>| state.as_ref().map(ToString::to_string).unwrap_or_default();
         let command = json!([
             "sh",
             "-c",
-            WRITE,
+            WRITE_GRASTATE_SCRIPT,
             "write",
             datadir,
             text(&change.before),
             text(&change.after)
         ]);
-        self.changer(ordinal, HelperKind::Write, pod, datadir, &command)
+        self.data_writing_helper(ordinal, HelperKind::WriteStateFile, pod, datadir, &command)
     }
 
-    /// A helper that writes a `gvwstate.dat` that names only one member: with it, its server forms the primary component alone.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn former(&self, ordinal: Ordinal, datadir: &str, member: Uuid) -> Result<Helper, String> {
+    /// Builds a helper that writes a `gvwstate.dat` with only one member, so that its server forms
+    /// the primary component alone.
+    pub fn write_gvwstate_helper(
+        &self,
+        ordinal: Ordinal,
+        datadir: &str,
+        member: Uuid,
+    ) -> Result<Helper, String> {
         let view = format!(
             "my_uuid: {member}\n#vwbeg\nview_id: 3 {member} 100\nbootstrap: 0\nmember: {member} 0\n#vwend"
         );
-        let command = json!(["sh", "-c", FORM, "form", datadir, view]);
-        self.changer(ordinal, HelperKind::Write, None, datadir, &command)
+        let command = json!(["sh", "-c", WRITE_GVWSTATE_SCRIPT, "form", datadir, view]);
+        self.data_writing_helper(ordinal, HelperKind::WriteStateFile, None, datadir, &command)
     }
 
-    /// A helper that removes the position from the data directory of one ordinal.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn resetter(
+    /// Builds a helper that removes the position from the data directory of one ordinal.
+    pub fn reset_position_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
@@ -164,38 +169,48 @@ impl Template<'_> {
         let command = json!([
             "sh",
             "-c",
-            RESET,
+            RESET_POSITION_SCRIPT,
             "reset",
             datadir,
             Grastate::distrusted().to_string()
         ]);
-        self.changer(ordinal, HelperKind::Reset, pod, datadir, &command)
+        self.data_writing_helper(ordinal, HelperKind::ResetPosition, pod, datadir, &command)
     }
 
-    /// A helper that starts `image` without any volume. `provider`: the path of the Galera library that it must have.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn trier(&self, image: &str, provider: Option<&str>) -> Result<Helper, String> {
-        let (database, kind, ordinal) =
-            (self.database()?, HelperKind::Try, Ordinal(self.set.start));
-        let mut container = small(
+    /// Builds a helper that starts `image` without the volumes of the cluster. `provider` is the
+    /// path of the Galera library that the image must contain.
+    pub fn check_image_helper(
+        &self,
+        image: &str,
+        provider: Option<&str>,
+    ) -> Result<Helper, String> {
+        let database = self.database_container()?;
+        let kind = HelperKind::CheckImage;
+        let ordinal = Ordinal(self.set.start_ordinal);
+        let mut container = small_container(
             database,
             image,
-            &json!(["sh", "-c", TRY, "try", provider.unwrap_or_default()]),
+            &json!([
+                "sh",
+                "-c",
+                CHECK_IMAGE_SCRIPT,
+                "try",
+                provider.unwrap_or_default()
+            ]),
             Vec::new(),
             true,
         );
         if !database["imagePullPolicy"].is_null() {
             container["imagePullPolicy"] = database["imagePullPolicy"].clone();
         }
-        let mut spec = self.pod_spec(None);
+
+        let mut spec = self.base_pod_spec(None);
         spec["containers"] = json!([container]);
-        Ok(self.unclaimed(ordinal, kind, image, &spec))
+        Ok(self.helper_from_spec(ordinal, kind, image, &spec))
     }
 
-    /// A helper that mounts no PVC, from the complete `spec` of a pod.
-    pub(super) fn unclaimed(
+    /// Builds a helper from the complete `spec` of a pod. Its list of PVCs is left empty.
+    pub(super) fn helper_from_spec(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,
@@ -204,27 +219,32 @@ impl Template<'_> {
     ) -> Helper {
         let mut spec = spec.clone();
         spec["activeDeadlineSeconds"] = json!(kind.lifetime().as_secs());
+
         let name = helper_name(&self.set.name, ordinal, kind);
-        let containers = list(&spec["containers"]).chain(list(&spec["initContainers"]));
-        let containers = containers
-            .filter_map(|one| one["name"].as_str())
+        let containers =
+            array_items(&spec["containers"]).chain(array_items(&spec["initContainers"]));
+        let container_names = containers
+            .filter_map(|container| container["name"].as_str())
             .map(str::to_owned)
             .collect();
-        let (job, image) = (self.job(&name, kind, &spec), image.to_owned());
+        let job_manifest = self.owned_job(&name, kind, &spec);
+        let image = image.to_owned();
+
         Helper {
-            job,
+            job_manifest,
             name,
             ordinal,
             kind,
             claims: Vec::new(),
             node: None,
-            mounts: Vec::new(),
+            mount_paths: Vec::new(),
             image,
-            containers,
+            container_names,
         }
     }
 
-    pub(super) fn changer(
+    /// Builds a helper that runs `command` with the data volume of one ordinal mounted writable.
+    pub(super) fn data_writing_helper(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,
@@ -232,116 +252,127 @@ impl Template<'_> {
         datadir: &str,
         command: &Value,
     ) -> Result<Helper, String> {
-        let database = self.database()?;
-        let image = self.image(database, pod);
-        let on_data = |mount: &&Value| {
+        let database = self.database_container()?;
+        let image = self.member_image(database, pod);
+
+        let holds_datadir = |mount: &&Value| {
             mount["mountPath"]
                 .as_str()
-                .is_some_and(|path| is_under(datadir, path))
+                .is_some_and(|path| is_inside_folder(datadir, path))
         };
         let data = self
-            .claimed(ordinal, kind, database)
+            .claim_mounts(ordinal, kind, database)
             .into_iter()
-            .filter(on_data);
+            .filter(holds_datadir);
+
         // The keys of an encrypted database are needed to prepare a copy of it.
         let keys = self
-            .configuration()
+            .configuration_mounts()
             .into_iter()
             .filter(|_| kind == HelperKind::Seed)
             .map(|(mount, _)| mount);
         let mounts = data.chain(keys).collect();
-        let container = small(database, &image, command, mounts, false);
-        self.assembled(ordinal, kind, pod, &image, container, &[])
+
+        let container = small_container(database, &image, command, mounts, false);
+        self.assemble_helper(ordinal, kind, pod, &image, container, &[])
     }
 
-    pub(in crate::decide) fn database(&self) -> Result<&Value, String> {
-        let name = self.set.layout.container.as_str();
-        let database =
-            list(&self.template["spec"]["containers"]).find(|container| container["name"] == name);
+    pub(in crate::decide) fn database_container(&self) -> Result<&Value, String> {
+        let name = self.set.layout.server_container.as_str();
+        let database = array_items(&self.pod_template["spec"]["containers"])
+            .find(|container| container["name"] == name);
         database.ok_or_else(|| format!("the pod template has no container {name}"))
     }
 
-    /// The files that Kubernetes mounts in the database container from objects: configuration, certificates and keys.
-    pub(super) fn configuration(&self) -> Vec<(&Value, &Value)> {
-        let is_one = |volume: &&Value| {
+    /// The mounts of the database container that come from ConfigMaps, Secrets or projected
+    /// volumes, each with its volume. They hold configuration, certificates and keys.
+    pub(super) fn configuration_mounts(&self) -> Vec<(&Value, &Value)> {
+        let is_configuration = |volume: &&Value| {
             ["configMap", "secret", "projected"]
                 .iter()
                 .any(|kind| !volume[*kind].is_null())
         };
-        let volumes: Vec<&Value> = list(&self.template["spec"]["volumes"])
-            .filter(is_one)
+        let volumes: Vec<&Value> = array_items(&self.pod_template["spec"]["volumes"])
+            .filter(is_configuration)
             .collect();
-        let with_volume = |mount: &'_ Value| {
+        let volume_of = |mount: &'_ Value| {
             volumes
                 .iter()
                 .find(|volume| volume["name"] == mount["name"])
                 .copied()
         };
+
         let mounts = self
-            .database()
+            .database_container()
             .ok()
             .into_iter()
-            .flat_map(|database| list(&database["volumeMounts"]));
+            .flat_map(|database| array_items(&database["volumeMounts"]));
         mounts
-            .filter_map(|mount| Some((mount, with_volume(mount)?)))
+            .filter_map(|mount| Some((mount, volume_of(mount)?)))
             .collect()
     }
 
     /// Mounts of the database container that are on PVCs.
-    fn claimed<'a>(
+    fn claim_mounts<'a>(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,
         database: &'a Value,
     ) -> Vec<&'a Value> {
-        let volumes = self.volumes(ordinal, kind);
-        let on_claim = |mount: &&Value| {
+        let volumes = self.member_volumes(ordinal, kind);
+        let is_on_claim = |mount: &&Value| {
             volumes
                 .iter()
-                .any(|volume| volume["name"] == mount["name"] && is_claim(volume))
+                .any(|volume| volume["name"] == mount["name"] && is_claim_volume(volume))
         };
-        list(&database["volumeMounts"]).filter(on_claim).collect()
+        array_items(&database["volumeMounts"])
+            .filter(is_on_claim)
+            .collect()
     }
 
-    /// The helper with its container, and its init containers.
-    fn assembled(
+    /// Builds a helper for one ordinal from its main container and its init containers, with the
+    /// volumes that they mount.
+    fn assemble_helper(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,
         pod: Option<&Pod>,
         image: &str,
         mut container: Value,
-        initial: &[Value],
+        init_containers: &[Value],
     ) -> Result<Helper, String> {
-        let (database, own) = (self.database()?, ordinal.pod(&self.set.name));
-        if kind == HelperKind::Recover {
-            name_as(&mut container, &own);
+        let database = self.database_container()?;
+        let member_pod_name = ordinal.pod_name(&self.set.name);
+        if kind == HelperKind::RecoverPosition {
+            set_pod_name_variables(&mut container, &member_pod_name);
         } else {
-            for_paths(&mut container, database, &own);
+            copy_sub_path_variables(&mut container, database, &member_pod_name);
         }
-        let initial: Vec<Value> = initial
+        let init_containers: Vec<Value> = init_containers
             .iter()
             .cloned()
-            .map(|mut one| {
-                name_as(&mut one, &own);
-                one
+            .map(|mut container| {
+                set_pod_name_variables(&mut container, &member_pod_name);
+                container
             })
             .collect();
-        let claimed = self.claimed(ordinal, kind, database);
-        let mounts: Vec<String> = claimed
+
+        let pvc_mounts = self.claim_mounts(ordinal, kind, database);
+        let mount_paths: Vec<String> = pvc_mounts
             .iter()
             .filter_map(|mount| mount["mountPath"].as_str())
             .map(str::to_owned)
             .collect();
-        let mut volumes = self.volumes(ordinal, kind);
-        volumes.push(json!({"name": SCRATCH, "emptyDir": {}}));
-        if mounts.is_empty() {
+        let mut volumes = self.member_volumes(ordinal, kind);
+        volumes.push(json!({"name": SCRATCH_VOLUME, "emptyDir": {}}));
+        if mount_paths.is_empty() {
             return Err("its data is not on a PVC, so it was deleted with its pod".to_owned());
         }
-        let mut spec = self.pod_spec(pod);
-        let used: Vec<&str> = std::iter::once(&container)
-            .chain(&initial)
-            .flat_map(|container| list(&container["volumeMounts"]))
+
+        let mut spec = self.base_pod_spec(pod);
+        let mounted_names: Vec<&str> = std::iter::once(&container)
+            .chain(&init_containers)
+            .flat_map(|container| array_items(&container["volumeMounts"]))
             .filter_map(|mount| mount["name"].as_str())
             .collect();
         let volumes: Vec<Value> = volumes
@@ -349,9 +380,10 @@ impl Template<'_> {
             .filter(|volume| {
                 volume["name"]
                     .as_str()
-                    .is_some_and(|name| used.contains(&name))
+                    .is_some_and(|name| mounted_names.contains(&name))
             })
             .collect();
+
         let claims = volumes.iter().filter_map(|volume| {
             Some((
                 volume["persistentVolumeClaim"]["claimName"].as_str()?,
@@ -359,60 +391,65 @@ impl Template<'_> {
             ))
         });
         let claims = claims
-            .map(|(claim, volume)| (claim.to_owned(), is_written(&container, volume)))
+            .map(|(claim, volume)| (claim.to_owned(), can_write_volume(&container, volume)))
             .collect();
-        if kind == HelperKind::Recover {
+
+        if kind == HelperKind::RecoverPosition {
             // Start scripts read the ordinal from it.
-            spec["hostname"] = json!(own);
+            spec["hostname"] = json!(member_pod_name);
         }
         let containers = std::iter::once(&container)
-            .chain(&initial)
-            .filter_map(|one| one["name"].as_str())
+            .chain(&init_containers)
+            .filter_map(|container| container["name"].as_str())
             .map(str::to_owned);
-        let containers = containers.collect();
+        let container_names = containers.collect();
         spec["containers"] = json!([container]);
-        spec["initContainers"] = json!(initial);
+        spec["initContainers"] = json!(init_containers);
         spec["volumes"] = json!(volumes);
         spec["activeDeadlineSeconds"] = json!(kind.lifetime().as_secs());
+
         let name = helper_name(&self.set.name, ordinal, kind);
         let node = pod.and_then(|pod| pod.node.clone());
         let image = image.to_owned();
         Ok(Helper {
-            job: self.job(&name, kind, &spec),
+            job_manifest: self.owned_job(&name, kind, &spec),
             name,
             ordinal,
             kind,
             claims,
             node,
-            mounts,
+            mount_paths,
             image,
-            containers,
+            container_names,
         })
     }
 
-    fn job(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
+    fn owned_job(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
         let mut spec = spec.clone();
         // A trial start must fail where the start of a member would.
-        if kind != HelperKind::Trial {
+        if kind != HelperKind::TrialStart {
             add_temporary_folder(&mut spec);
         }
 
         let mut job = helper_job(name, kind, &spec);
         for metadata in ["/metadata", "/spec/template/metadata"] {
             if let Some(metadata) = job.pointer_mut(metadata) {
-                metadata["labels"][SET_LABEL] = json!(shortened(&self.set.name));
+                metadata["labels"][STATEFUL_SET_LABEL] = json!(truncate_set_name(&self.set.name));
                 metadata["annotations"]["kubectl-mariadb/stateful-set"] = json!(self.set.name);
             }
         }
-        // Not as controller: then it would be a member. The garbage collector deletes it with the StatefulSet.
+
+        // The StatefulSet is an owner, so that the Job is deleted with it. It is not the
+        // controller, or the pod would count as a member.
         let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": self.set.name, "uid": self.set.uid});
         job["metadata"]["ownerReferences"] = json!([owner]);
         job
     }
 
-    /// The fields of the pod template that a helper keeps: where it may run, and as which user. No affinity between pods, no probes.
-    pub(in crate::decide) fn pod_spec(&self, pod: Option<&Pod>) -> Value {
-        const KEPT: [&str; 8] = [
+    /// The pod spec that every helper starts from. It inherits where the pod may run and as which
+    /// user, but no pod affinity and no probes.
+    pub(in crate::decide) fn base_pod_spec(&self, pod: Option<&Pod>) -> Value {
+        const INHERITED_FIELDS: [&str; 8] = [
             "nodeSelector",
             "tolerations",
             "imagePullSecrets",
@@ -422,116 +459,145 @@ impl Template<'_> {
             "runtimeClassName",
             "schedulerName",
         ];
-        let from = &self.template["spec"];
+
+        let template_spec = &self.pod_template["spec"];
         let mut spec = json!({
             "restartPolicy": "Never",
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "terminationGracePeriodSeconds": 5,
         });
-        for field in KEPT.into_iter().filter(|field| !from[*field].is_null()) {
-            spec[field] = from[field].clone();
+        for field in INHERITED_FIELDS
+            .into_iter()
+            .filter(|field| !template_spec[*field].is_null())
+        {
+            spec[field] = template_spec[field].clone();
         }
+
         let node = pod.and_then(|pod| pod.node.as_deref());
         if let Some(node) = node {
-            // By affinity, and not by `nodeName`, which bypasses the scheduler and so limits and taints (safety C2).
-            let here = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
-            spec["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [here]}}});
+            // Use affinity instead of `nodeName`, which bypasses the scheduler, and with it limits
+            // and taints (safety C2).
+            let node_term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
+            spec["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [node_term]}}});
             if let Some(spec) = spec.as_object_mut() {
                 spec.remove("nodeSelector");
             }
-        } else if !from["affinity"]["nodeAffinity"].is_null() {
-            spec["affinity"] = json!({"nodeAffinity": from["affinity"]["nodeAffinity"]});
+        } else if !template_spec["affinity"]["nodeAffinity"].is_null() {
+            spec["affinity"] = json!({"nodeAffinity": template_spec["affinity"]["nodeAffinity"]});
         }
+
         spec
     }
 
-    /// The image that the container of the ordinal actually ran, if its digest is known: a tag may mean another one by now.
-    pub(super) fn image(&self, database: &Value, pod: Option<&Pod>) -> String {
+    /// The image that the member's container actually ran, if its digest is known, because a tag
+    /// may have moved since. Otherwise the image of the pod template.
+    pub(super) fn member_image(&self, database: &Value, pod: Option<&Pod>) -> String {
         let container = pod.and_then(|pod| {
             pod.containers
                 .iter()
-                .find(|container| container.name == self.set.layout.container)
+                .find(|container| container.name == self.set.layout.server_container)
         });
         let id =
             container.map(|container| container.image_id.trim_start_matches("docker-pullable://"));
+
         // A digest without a name is only known to one node, and cannot be pulled.
         let by_digest = id.filter(|id| {
             id.split_once("@sha256:")
                 .is_some_and(|(name, _)| !name.is_empty())
         });
+
         by_digest
             .or(database["image"].as_str())
             .unwrap_or_default()
             .to_owned()
     }
 
-    /// The volumes of the pod of this ordinal. For a helper that only reads, PVCs are read-only.
-    fn volumes(&self, ordinal: Ordinal, kind: HelperKind) -> Vec<Value> {
+    /// The volumes of the pod with this ordinal. PVCs are read-only for an `Inspect` helper.
+    fn member_volumes(&self, ordinal: Ordinal, kind: HelperKind) -> Vec<Value> {
         let read_only = kind == HelperKind::Inspect;
-        let of_template = self.set.claim_templates.iter().map(|template| {
-            let claim = format!("{template}-{}", ordinal.pod(&self.set.name));
+        let from_claim_templates = self.set.claim_templates.iter().map(|template| {
+            let claim = format!("{template}-{}", ordinal.pod_name(&self.set.name));
             json!({"name": template, "persistentVolumeClaim": {"claimName": claim, "readOnly": read_only}})
         });
-        let named = |volume: &&Value| {
+
+        let is_not_claim_template = |volume: &&Value| {
             !self
                 .set
                 .claim_templates
                 .iter()
                 .any(|template| volume["name"] == template.as_str())
         };
-        let of_pod = list(&self.template["spec"]["volumes"])
-            .filter(named)
+        let from_pod_template = array_items(&self.pod_template["spec"]["volumes"])
+            .filter(is_not_claim_template)
             .map(|volume| {
                 let mut volume = volume.clone();
-                if is_claim(&volume) && read_only {
+                if is_claim_volume(&volume) && read_only {
                     volume["persistentVolumeClaim"]["readOnly"] = json!(true);
                 }
-                without_token(&mut volume);
+                remove_service_account_token(&mut volume);
                 volume
             });
-        of_template.chain(of_pod).collect()
+
+        from_claim_templates.chain(from_pod_template).collect()
     }
 
-    /// Init containers that prepare what the database container reads from a volume of the pod itself, such as a rendered
-    /// configuration. They may write there, but to no PVC. Instead of the data (`data`: its volume) they get an empty directory:
-    /// many change its owner, which must not fail, and must not happen to the data.
-    pub(super) fn initial(&self, database: &Value, data: Option<&Value>) -> Vec<Value> {
-        let own: Vec<&Value> = list(&self.template["spec"]["volumes"])
+    /// The init containers that prepare files for the database container in an `emptyDir`, such as
+    /// a rendered configuration. They may write there, but not to any PVC.
+    ///
+    /// They get an empty directory instead of the `data` volume: many of them change its owner,
+    /// which must neither fail nor affect the real data.
+    pub(super) fn required_init_containers(
+        &self,
+        database: &Value,
+        data: Option<&Value>,
+    ) -> Vec<Value> {
+        let empty_dirs: Vec<&Value> = array_items(&self.pod_template["spec"]["volumes"])
             .filter(|volume| !volume["emptyDir"].is_null())
             .collect();
-        let shares = |container: &&Value, with: &Value| {
-            list(&container["volumeMounts"]).any(|mount| {
-                own.iter().any(|volume| volume["name"] == mount["name"])
-                    && mounts(with, &mount["name"])
+        let shares_empty_dir = |container: &&Value, other: &Value| {
+            array_items(&container["volumeMounts"]).any(|mount| {
+                empty_dirs
+                    .iter()
+                    .any(|volume| volume["name"] == mount["name"])
+                    && mounts_volume(other, &mount["name"])
             })
         };
-        // That of mariadb-operator gets every volume of the server, but requires a token, and writes only to a PVC.
-        let is_operated = self.set.owner.as_ref().and_then(Owner::operator).is_some();
-        list(&self.template["spec"]["initContainers"])
-            .filter(|container| !(is_operated && container["name"] == "init"))
+
+        // The init container of mariadb-operator mounts every volume of the server, but requires a
+        // token, and writes only to a PVC.
+        let has_operator = self
+            .set
+            .owner
+            .as_ref()
+            .and_then(ControllerRef::operator_api_group)
+            .is_some();
+
+        array_items(&self.pod_template["spec"]["initContainers"])
+            .filter(|container| !(has_operator && container["name"] == "init"))
             .filter(|container| {
-                container["restartPolicy"] != "Always" && shares(container, database)
+                container["restartPolicy"] != "Always" && shares_empty_dir(container, database)
             })
             .map(|container| {
                 let mut container = container.clone();
-                let claims = |name: &Value| {
+                let is_claim_template = |name: &Value| {
                     self.set
                         .claim_templates
                         .iter()
                         .any(|template| name == template.as_str())
                 };
-                let volumes = &self.template["spec"]["volumes"];
+                let volumes = &self.pod_template["spec"]["volumes"];
+
                 for mount in container["volumeMounts"]
                     .as_array_mut()
                     .into_iter()
                     .flatten()
                 {
-                    let named = list(volumes)
-                        .any(|volume| volume["name"] == mount["name"] && is_claim(volume));
+                    let is_named_claim = array_items(volumes)
+                        .any(|volume| volume["name"] == mount["name"] && is_claim_volume(volume));
                     if data == Some(&mount["name"]) {
-                        mount["name"] = json!(SCRATCH);
-                    } else if named || claims(&mount["name"]) {
+                        mount["name"] = json!(SCRATCH_VOLUME);
+                    } else if is_named_claim || is_claim_template(&mount["name"]) {
                         mount["readOnly"] = json!(true);
                     }
                 }
@@ -541,9 +607,10 @@ impl Template<'_> {
     }
 }
 
-/// The metadata of a pod into which no service mesh injects a sidecar, with which it would never end.
+/// Builds pod metadata that opts out of service mesh sidecars, which would keep the pod from
+/// terminating.
 #[must_use]
-pub fn without_sidecars(mut labels: Value, mut annotations: Value) -> Value {
+pub fn metadata_without_sidecars(mut labels: Value, mut annotations: Value) -> Value {
     labels["sidecar.istio.io/inject"] = json!("false");
     labels["kuma.io/sidecar-injection"] = json!("disabled");
     annotations["sidecar.istio.io/inject"] = json!("false");
@@ -557,30 +624,34 @@ pub fn without_sidecars(mut labels: Value, mut annotations: Value) -> Value {
 fn add_temporary_folder(spec: &mut Value) {
     const VOLUME: &str = "kubectl-mariadb-tmp";
     let mounts = &mut spec["containers"][0]["volumeMounts"];
-    if list(mounts).any(|mount| matches!(mount["mountPath"].as_str(), Some("/tmp" | "/tmp/"))) {
+    if array_items(mounts)
+        .any(|mount| matches!(mount["mountPath"].as_str(), Some("/tmp" | "/tmp/")))
+    {
         return;
     }
 
-    push(mounts, json!({"name": VOLUME, "mountPath": "/tmp"}));
-    push(
+    push_item(mounts, json!({"name": VOLUME, "mountPath": "/tmp"}));
+    push_item(
         &mut spec["volumes"],
         json!({"name": VOLUME, "emptyDir": {}}),
     );
 }
 
 /// The name of the volume that holds the data directory.
-pub(super) fn data_volume<'a>(database: &'a Value, datadir: &str) -> Option<&'a Value> {
-    let over = list(&database["volumeMounts"]).filter(|mount| {
+pub(super) fn data_volume_name<'a>(database: &'a Value, datadir: &str) -> Option<&'a Value> {
+    let containing_mounts = array_items(&database["volumeMounts"]).filter(|mount| {
         mount["mountPath"]
             .as_str()
-            .is_some_and(|path| is_under(datadir, path))
+            .is_some_and(|path| is_inside_folder(datadir, path))
     });
-    over.max_by_key(|mount| mount["mountPath"].as_str().map_or(0, str::len))
+    containing_mounts
+        .max_by_key(|mount| mount["mountPath"].as_str().map_or(0, str::len))
         .map(|mount| &mount["name"])
 }
 
-/// mariadb-operator mounts its token itself, whatever `automountServiceAccountToken` says.
-pub(super) fn without_token(volume: &mut Value) {
+/// Removes the service account token from a projected volume. mariadb-operator mounts its token
+/// this way, regardless of `automountServiceAccountToken`.
+pub(super) fn remove_service_account_token(volume: &mut Value) {
     if let Some(sources) = volume
         .pointer_mut("/projected/sources")
         .and_then(Value::as_array_mut)
@@ -589,41 +660,46 @@ pub(super) fn without_token(volume: &mut Value) {
     }
 }
 
-fn is_written(container: &Value, volume: &Value) -> bool {
+fn can_write_volume(container: &Value, volume: &Value) -> bool {
     volume["persistentVolumeClaim"]["readOnly"] != json!(true)
-        && list(&container["volumeMounts"])
+        && array_items(&container["volumeMounts"])
             .any(|mount| mount["name"] == volume["name"] && mount["readOnly"] != json!(true))
 }
 
-fn mounts(container: &Value, name: &Value) -> bool {
-    list(&container["volumeMounts"]).any(|mount| mount["name"] == *name)
+fn mounts_volume(container: &Value, name: &Value) -> bool {
+    array_items(&container["volumeMounts"]).any(|mount| mount["name"] == *name)
 }
 
 /// Whether a directory is `folder` or inside of it.
-fn is_under(directory: &str, folder: &str) -> bool {
+fn is_inside_folder(directory: &str, folder: &str) -> bool {
     std::path::Path::new(directory).starts_with(folder)
 }
 
-pub(super) fn is_claim(volume: &Value) -> bool {
+pub(super) fn is_claim_volume(volume: &Value) -> bool {
     !volume["persistentVolumeClaim"].is_null()
 }
 
-/// The same name in every run, so that a second run finds the Job of the first. No pod of a StatefulSet has such a name (`SET-N`).
+/// The name of a helper's Job. It is stable, so that a second run finds the Job of the first, and
+/// never matches a StatefulSet pod (`SET-N`).
 fn helper_name(set: &str, ordinal: Ordinal, kind: HelperKind) -> String {
-    format!("{}-{}", ordinal.pod(shortened(set)), kind.name())
+    format!(
+        "{}-{}",
+        ordinal.pod_name(truncate_set_name(set)),
+        kind.name()
+    )
 }
 
-/// Selects every helper pod of a StatefulSet.
+/// The label selector for all helper pods of a StatefulSet.
 #[must_use]
-pub fn selector(set: &str) -> String {
-    format!("{SET_LABEL}={}", shortened(set))
+pub fn helper_selector(set: &str) -> String {
+    format!("{STATEFUL_SET_LABEL}={}", truncate_set_name(set))
 }
 
-fn shortened(set: &str) -> &str {
+fn truncate_set_name(set: &str) -> &str {
     let end = set
         .char_indices()
         .map(|(at, _)| at)
-        .nth(LONGEST_SET)
+        .nth(MAX_SET_NAME_LENGTH)
         .unwrap_or(set.len());
     set[..end].trim_end_matches(['-', '.'])
 }

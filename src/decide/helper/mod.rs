@@ -1,5 +1,5 @@
-//! Helper pods, for example to read a volume or to recover a position. No selector takes them for members, and they always end (safety C1,
-//! C2, C4).
+//! Helper pods, for example to read a volume or to recover a position. No selector mistakes them
+//! for members, and they always terminate (safety C1, C2, C4).
 
 mod backups;
 mod containers;
@@ -8,8 +8,8 @@ mod manifest;
 mod plan;
 mod refusal;
 mod seeder;
+pub mod server_option;
 mod standalone;
-pub mod switch;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -24,16 +24,25 @@ use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
 use crate::model::version::Version;
 
-pub use backups::{BACKUPS, DRILL, DrillVolume, claim_like, claim_size};
-pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector, without_sidecars};
-pub use plan::{HelperPlan, inspections, inspections_of, recoveries, taken, unread};
-pub use seeder::{Renewal, finished};
-pub use standalone::standalone_stores;
+pub use backups::{
+    BACKUPS_MOUNT_PATH, TEMPORARY_SERVER_PATH, TemporaryServerVolume, clone_claim_spec,
+    requested_claim_size,
+};
+pub use manifest::{
+    HELPER_CONTAINER, HELPER_LABEL, HelperBuilder, STATEFUL_SET_LABEL, helper_selector,
+    metadata_without_sidecars,
+};
+pub use plan::{
+    HelperPlan, exclusive_mount_conflict, plan_inspections, plan_inspections_for, plan_recoveries,
+    unread_ordinals,
+};
+pub use seeder::{ReseedTask, confirm_seed_finished};
+pub use standalone::standalone_storage_helpers;
 pub use trial::TrialResult;
 
-use refusal::refusal_in;
+use refusal::find_script_refusal;
 
-/// Shell functions that tell databases from other folders, and find a chart's option file.
+/// Shell functions that distinguish databases from other folders, and find a chart's option file.
 pub const FOLDER_FUNCTIONS: &str = include_str!("folders.sh");
 
 /// What a helper pod is for.
@@ -42,23 +51,23 @@ pub enum HelperKind {
     /// Reads files; every volume is mounted read-only.
     Inspect,
     /// Runs `mariadbd --wsrep-recover`, which writes to the data directory.
-    Recover,
-    /// Writes `grastate.dat`, and nothing else.
-    Write,
+    RecoverPosition,
+    /// Writes one Galera state file (`grastate.dat` or `gvwstate.dat`), and nothing else.
+    WriteStateFile,
     /// Removes the position from a data directory, so that its server takes an SST.
-    Reset,
-    /// Starts an image and asks its server for its version; it mounts nothing.
-    Try,
-    /// Takes a copy of a server's data.
+    ResetPosition,
+    /// Starts an image to print the version of its server. Mounts no data.
+    CheckImage,
+    /// Receives a copy of another server's data.
     Seed,
-    /// Replaces older data by such a copy, or deletes the copy.
-    Place,
+    /// Replaces the old data by the copy that a `Seed` helper received, or deletes that copy.
+    InstallCopy,
     /// Runs the start program of the StatefulSet once, without its data.
-    Trial,
+    TrialStart,
     /// Mounts a PVC with backups.
-    Store,
+    BackupStorage,
     /// Runs a temporary server on a backup.
-    Drill,
+    TemporaryServer,
 }
 
 impl HelperKind {
@@ -66,47 +75,54 @@ impl HelperKind {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Inspect => "inspect",
-            Self::Recover => "recover",
-            Self::Write => "write",
-            Self::Reset => "reset",
-            Self::Try => "try",
+            Self::RecoverPosition => "recover",
+            Self::WriteStateFile => "write",
+            Self::ResetPosition => "reset",
+            Self::CheckImage => "try",
             Self::Seed => "seed",
-            Self::Place => "place",
-            Self::Trial => "trial",
-            Self::Store => "store",
-            Self::Drill => "drill",
+            Self::InstallCopy => "place",
+            Self::TrialStart => "trial",
+            Self::BackupStorage => "store",
+            Self::TemporaryServer => "drill",
         }
     }
 
-    /// The lifetime of a helper pod: after it, the Job controller ends the pod, even if this program has died.
+    /// The lifetime of a helper pod: after it, the Job controller ends the pod, even if this
+    /// program has died.
     #[must_use]
     pub const fn lifetime(self) -> Duration {
         match self {
-            Self::Inspect | Self::Write | Self::Reset | Self::Trial => Duration::from_secs(120),
+            Self::Inspect | Self::WriteStateFile | Self::ResetPosition | Self::TrialStart => {
+                Duration::from_secs(120)
+            }
             // Its image may have to be pulled first.
-            Self::Try => Duration::from_secs(300),
+            Self::CheckImage => Duration::from_secs(300),
             // Deleting a terabyte of files.
-            Self::Place => Duration::from_secs(900),
-            // InnoDB crash recovery of a gigabyte of redo takes seconds, but minutes on a slow disk. A lock is waited for 30 s.
-            Self::Recover => Duration::from_secs(2 * 3600),
-            // A terabyte at 50 MB a second. Without a connection from the donor, a copy ends within two minutes.
+            Self::InstallCopy => Duration::from_secs(900),
+            // InnoDB crash recovery of a gigabyte of redo takes seconds, but minutes on a slow
+            // disk. The wait for a lock is 30 s.
+            Self::RecoverPosition => Duration::from_secs(2 * 3600),
+            // A terabyte at 50 MB a second. Without a connection from the donor, a copy ends within
+            // two minutes.
             Self::Seed => Duration::from_secs(6 * 3600),
-            // Compression may allow less. Such a pod ends a minute after the last command in it.
-            Self::Store | Self::Drill => Duration::from_secs(24 * 3600),
+            // Compression may be slower than that. These pods exit a minute after their last
+            // command.
+            Self::BackupStorage | Self::TemporaryServer => Duration::from_secs(24 * 3600),
         }
     }
 }
 
-/// The state in `grastate.dat` as it was read, and as it is to be. `None`: no such file.
+/// The contents of `grastate.dat` before and after a change. `None` means that the file does not
+/// exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct StateChange {
+pub struct GrastateChange {
     pub before: Option<Grastate>,
     pub after: Option<Grastate>,
 }
 
-impl StateChange {
-    /// The change of a reset, which replaces any state.
+impl GrastateChange {
+    /// The change that invalidates the position, whatever `grastate.dat` contained before.
     #[must_use]
     pub fn reset() -> Self {
         Self {
@@ -115,7 +131,7 @@ impl StateChange {
         }
     }
 
-    /// The opposite change.
+    /// The change that undoes this one.
     #[must_use]
     pub fn reversed(&self) -> Self {
         Self {
@@ -125,121 +141,127 @@ impl StateChange {
     }
 }
 
-/// One helper pod, ready to be created: a Job of one pod, so that Kubernetes itself ends and removes it.
+/// A helper pod that is ready to be created. It runs as a Job of one pod, so that Kubernetes itself
+/// terminates and removes it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Helper {
-    /// Of the Job; its pod has this name and five more characters.
+    /// The name of the Job. Its pod has this name and five more characters.
     pub name: String,
     pub ordinal: Ordinal,
     pub kind: HelperKind,
-    /// The PVCs that it mounts, and whether it may write to them.
+    /// The PVCs that the helper mounts, each with whether it may write to it.
     pub claims: Vec<(String, bool)>,
-    /// The node it must run on, because the volume is in use there.
+    /// The node that the helper must run on, because the volume is in use there.
     pub node: Option<String>,
-    /// Directories of the database container that are on those PVCs.
-    pub mounts: Vec<String>,
-    /// Images of its containers.
+    /// The mount paths of the database container that are on the helper's PVCs.
+    pub mount_paths: Vec<String>,
+    /// The image of the helper container.
     pub image: String,
-    /// Names of the requested containers: others were injected.
-    pub containers: Vec<String>,
-    /// The Job, without a namespace.
-    pub job: Value,
+    /// The names of the requested containers. Any other container in the pod was injected.
+    pub container_names: Vec<String>,
+    /// The manifest of the Job, without a namespace.
+    pub job_manifest: Value,
 }
 
 impl Helper {
     /// The pod as the Job would create it, for a server-side dry run (safety C3).
     #[must_use]
-    pub fn pod(&self) -> Value {
-        let template = &self.job["spec"]["template"];
+    pub fn pod_manifest(&self) -> Value {
+        let template = &self.job_manifest["spec"]["template"];
         let mut metadata = template["metadata"].clone();
         metadata["name"] = Value::String(self.name.clone());
         serde_json::json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]})
     }
 }
 
-/// Whether the API server would store the pod as requested: an injected container would keep it running, and a helper that only reads must
-/// not get a writable volume (safety C3).
-///
-/// # Errors
-/// What was changed, as one sentence.
-pub fn accepted(helper: &Helper, stored: &Value) -> Result<(), String> {
-    let list = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
+/// Checks that admission controllers did not alter the `stored` pod in a harmful way. An injected
+/// container would keep it running, and a read-only helper must not get a writable volume (safety
+/// C3).
+pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), String> {
+    let spec_items = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
+
     // An init container ends before the helper begins, unless it is a native sidecar.
     let sidecars =
-        list("initContainers").filter(|container| container["restartPolicy"] == "Always");
-    let foreign = list("containers")
+        spec_items("initContainers").filter(|container| container["restartPolicy"] == "Always");
+    let injected = spec_items("containers")
         .chain(sidecars)
         .filter_map(|container| container["name"].as_str())
-        .find(|name| !helper.containers.iter().any(|own| own == name));
-    if let Some(name) = foreign {
+        .find(|name| !helper.container_names.iter().any(|own| own == name));
+    if let Some(name) = injected {
         return Err(format!(
             "an admission controller adds the container {name} to the helper pod, which would then never end"
         ));
     }
-    let read_only = |volume: &Value| {
+
+    let is_read_only = |volume: &Value| {
         let claim = &volume["persistentVolumeClaim"];
         claim.is_null() || claim["readOnly"] == true
     };
-    if helper.kind == HelperKind::Inspect && !list("volumes").all(read_only) {
+    if helper.kind == HelperKind::Inspect && !spec_items("volumes").all(is_read_only) {
         return Err("an admission controller makes a volume of the helper pod writable".to_owned());
     }
+
     Ok(())
 }
 
-/// The version in the log of a pod that has tried an image.
-///
-/// # Errors
-/// There is none, as one sentence.
-pub fn version(log: &str) -> Result<Version, String> {
-    let told = log
+/// Parses the server version from the log of a `CheckImage` helper.
+pub fn parse_server_version(log: &str) -> Result<Version, String> {
+    let version = log
         .lines()
         .find_map(|line| line.split_once(" Ver ")?.1.split_whitespace().next());
-    let told = told.ok_or_else(|| {
-        let said = log
+    let version = version.ok_or_else(|| {
+        let last_line = log
             .lines()
             .map(str::trim)
             .rfind(|line| !line.is_empty())
             .unwrap_or("nothing");
-        format!("no MariaDB server in the image prints its version; last output: {said}")
+        format!("no MariaDB server in the image prints its version; last output: {last_line}")
     })?;
-    told.parse()
+
+    version.parse()
 }
 
-/// Whether the log of a helper says that it wrote `gvwstate.dat`.
-///
-/// # Errors
-/// It does not, as one sentence.
-pub fn formed(log: &str) -> Result<(), String> {
+/// Checks that the log of a helper confirms that it wrote `gvwstate.dat`.
+pub fn confirm_gvwstate_written(log: &str) -> Result<(), String> {
     if log
         .lines()
         .any(|line| line.trim_end() == "kubectl-mariadb: gvwstate.dat: written")
     {
         return Ok(());
     }
-    Err(refusal_in(log)
+
+    Err(find_script_refusal(log)
         .unwrap_or_else(|| "the log of the helper pod does not say that it was written".to_owned()))
 }
 
-/// The Galera library that a tried image does not have, by the log of its pod.
+/// The path of the Galera library that the image lacks, according to the log of a `CheckImage`
+/// helper.
 #[must_use]
 pub fn missing_provider(log: &str) -> Option<&str> {
     log.lines()
         .find_map(|line| line.strip_prefix("kubectl-mariadb: missing: "))
 }
 
-/// Whether the log of a writer confirms its `change`.
+/// Checks that the log of a helper confirms the `change` of `grastate.dat`.
 ///
 /// # Errors
-/// It was refused, or the file has other contents; as one sentence.
-pub fn written(log: &str, change: &StateChange) -> Result<(), String> {
-    const SAYS: &str = "kubectl-mariadb: grastate.dat: ";
-    if let Some(why) = refusal_in(log) {
+/// If the script refused, its log does not show the result, or the file has other contents.
+pub fn confirm_grastate_written(log: &str, change: &GrastateChange) -> Result<(), String> {
+    const RESULT_PREFIX: &str = "kubectl-mariadb: grastate.dat: ";
+
+    if let Some(why) = find_script_refusal(log) {
         return Err(format!("it was refused: {why}"));
     }
-    let Some((_, says)) = log.lines().rev().find_map(|line| line.split_once(SAYS)) else {
+
+    let Some((_, reported)) = log
+        .lines()
+        .rev()
+        .find_map(|line| line.split_once(RESULT_PREFIX))
+    else {
         return Err("it is unknown whether grastate.dat was written: the log of the helper pod does not say so".to_owned());
     };
-    let wanted = change.after.as_ref().map(|state| {
+
+    let expected = change.after.as_ref().map(|state| {
         let seqno = state
             .seqno
             .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
@@ -249,10 +271,11 @@ pub fn written(log: &str, change: &StateChange) -> Result<(), String> {
             .unwrap_or_default();
         format!("uuid {} seqno {seqno}{safe}", state.uuid)
     });
-    let says = says.trim_end();
-    if says == wanted.unwrap_or_default() {
+
+    let reported = reported.trim_end();
+    if reported == expected.unwrap_or_default() {
         Ok(())
     } else {
-        Err(format!("grastate.dat now says `{says}`"))
+        Err(format!("grastate.dat now says `{reported}`"))
     }
 }

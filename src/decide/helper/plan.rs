@@ -1,142 +1,153 @@
-//! Which helper pods are useful, and why the other members cannot have one.
+//! Plans which helper pods to create, and explains why a member cannot have one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::exit::{database, runs};
+use crate::decide::exit::{database_container, is_container_running};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Node, NodeReady};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 
-use super::{Helper, HelperKind, Template};
+use super::{Helper, HelperBuilder, HelperKind};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HelperPlan {
     pub helpers: Vec<Helper>,
-    /// Ordinals that require one and cannot have it, and why.
-    pub impossible: BTreeMap<Ordinal, String>,
+    /// The ordinals that require a helper but cannot have one, each with the reason.
+    pub obstacles: BTreeMap<Ordinal, String>,
 }
 
-/// Ordinals whose files only a helper pod can read: they have no pod, or a container that does not run.
-pub fn unread(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
-    let unread = seen
+/// The ordinals whose files only a helper pod can read, because they have no pod or their container
+/// does not run.
+pub fn unread_ordinals(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
+    let unread = snapshot
         .members
         .iter()
         .filter(|(_, member)| matches!(member.files, Fact::Unknown(Why::NotRunning(_))));
     unread.map(|(ordinal, _)| *ordinal)
 }
 
-/// A helper for every one of [`unread`]. `homes`: the only node that can mount a PVC, if that is known.
+/// Plans a read-only helper for each of [`unread_ordinals`]. `claim_nodes` maps a PVC to the only
+/// node that can mount it, if known.
 #[must_use]
-pub fn inspections(
-    seen: &Snapshot,
-    template: Template<'_>,
-    homes: &BTreeMap<String, Node>,
+pub fn plan_inspections(
+    snapshot: &Snapshot,
+    builder: HelperBuilder<'_>,
+    claim_nodes: &BTreeMap<String, Node>,
 ) -> HelperPlan {
-    plan(seen, template, HelperKind::Inspect, unread(seen), homes)
-}
-
-/// A helper that reads the volume of each of these ordinals, which need not be members.
-#[must_use]
-pub fn inspections_of(
-    seen: &Snapshot,
-    template: Template<'_>,
-    ordinals: &[Ordinal],
-    homes: &BTreeMap<String, Node>,
-) -> HelperPlan {
-    plan(
-        seen,
-        template,
+    plan_helpers(
+        snapshot,
+        builder,
         HelperKind::Inspect,
-        ordinals.iter().copied(),
-        homes,
+        unread_ordinals(snapshot),
+        claim_nodes,
     )
 }
 
-/// A helper for every one of `which`. Their files must be known.
+/// Plans a read-only helper for the volume of each of these ordinals, which need not be members.
 #[must_use]
-pub fn recoveries(
-    seen: &Snapshot,
-    template: Template<'_>,
-    which: &BTreeSet<Ordinal>,
+pub fn plan_inspections_for(
+    snapshot: &Snapshot,
+    builder: HelperBuilder<'_>,
+    ordinals: &[Ordinal],
+    claim_nodes: &BTreeMap<String, Node>,
 ) -> HelperPlan {
-    plan(
-        seen,
-        template,
-        HelperKind::Recover,
-        which.iter().copied(),
+    plan_helpers(
+        snapshot,
+        builder,
+        HelperKind::Inspect,
+        ordinals.iter().copied(),
+        claim_nodes,
+    )
+}
+
+/// Plans a helper that recovers the position of each of `ordinals`. Their files must already be
+/// known.
+#[must_use]
+pub fn plan_recoveries(
+    snapshot: &Snapshot,
+    builder: HelperBuilder<'_>,
+    ordinals: &BTreeSet<Ordinal>,
+) -> HelperPlan {
+    plan_helpers(
+        snapshot,
+        builder,
+        HelperKind::RecoverPosition,
+        ordinals.iter().copied(),
         &BTreeMap::new(),
     )
 }
 
-fn plan(
-    seen: &Snapshot,
-    template: Template<'_>,
+fn plan_helpers(
+    snapshot: &Snapshot,
+    builder: HelperBuilder<'_>,
     kind: HelperKind,
     ordinals: impl Iterator<Item = Ordinal>,
-    homes: &BTreeMap<String, Node>,
+    claim_nodes: &BTreeMap<String, Node>,
 ) -> HelperPlan {
     let mut plan = HelperPlan::default();
     for ordinal in ordinals {
-        let member = seen.members.get(&ordinal);
+        let member = snapshot.members.get(&ordinal);
         let datadir = member
             .and_then(|member| member.files.known().ok())
             .map(|disk| disk.datadir.as_str());
-        let helper = obstacle(seen, ordinal, member, kind, homes).map_or_else(
-            || {
-                template.helper(
-                    ordinal,
-                    kind,
-                    member.and_then(|member| member.pod.as_ref()),
-                    datadir,
-                )
-            },
-            Err,
-        );
+        let pod = member.and_then(|member| member.pod.as_ref());
+
+        let helper = match helper_obstacle(snapshot, ordinal, member, kind, claim_nodes) {
+            Some(reason) => Err(reason),
+            None => builder.volume_helper(ordinal, kind, pod, datadir),
+        };
         match helper {
             Ok(helper) => plan.helpers.push(helper),
-            Err(why) => drop(plan.impossible.insert(ordinal, why)),
+            Err(why) => drop(plan.obstacles.insert(ordinal, why)),
         }
     }
+
     plan
 }
 
-/// Why no helper pod can mount the volume of an ordinal now: only one pod can use its PVC (`ReadWriteOncePod`), and the member's own pod
-/// does. A pod without a node does not use it yet, and one that has ended does not use it any more.
+/// Explains why no helper can mount the volume of an ordinal now, if its PVC is `ReadWriteOncePod`
+/// and the member's pod uses it. An unscheduled or terminated pod does not use it.
 #[must_use]
-pub fn taken(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
-    let pod = seen.members.get(&ordinal)?.pod.as_ref()?;
+pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+    let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;
     if pod.node.is_none() || matches!(pod.phase.as_str(), "Succeeded" | "Failed") {
         return None;
     }
-    let own: Vec<String> = seen.objects.stateful_set.claims_of(ordinal).collect();
-    let mut claims = seen.objects.claims.known().ok()?.iter();
-    let claim = claims.find(|claim| own.contains(&claim.name) && claim.is_for_one_pod())?;
+
+    let own_claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    let mut claims = snapshot.objects.claims.known().ok()?.iter();
+    let claim =
+        claims.find(|claim| own_claims.contains(&claim.name) && claim.is_read_write_once_pod())?;
     Some(format!(
         "only one pod can use the PVC {} (ReadWriteOncePod), and {} does",
         claim.name, pod.name
     ))
 }
 
-fn obstacle(
-    seen: &Snapshot,
+fn helper_obstacle(
+    snapshot: &Snapshot,
     ordinal: Ordinal,
     member: Option<&Member>,
     kind: HelperKind,
-    homes: &BTreeMap<String, Node>,
+    claim_nodes: &BTreeMap<String, Node>,
 ) -> Option<String> {
-    if let Some(member) = member.filter(|member| kind == HelperKind::Recover && runs(seen, member))
-    {
-        let name = database(seen, member).map_or("mariadb", |container| container.name.as_str());
+    if let Some(member) = member.filter(|member| {
+        kind == HelperKind::RecoverPosition && is_container_running(snapshot, member)
+    }) {
+        let name = database_container(snapshot, member)
+            .map_or("mariadb", |container| container.name.as_str());
         return Some(format!(
             "container {name} runs: no position is recovered beside a server"
         ));
     }
-    if let Some(why) = taken(seen, ordinal) {
+
+    if let Some(why) = exclusive_mount_conflict(snapshot, ordinal) {
         return Some(why);
     }
-    let claims = seen.objects.claims.known().ok()?;
-    for name in seen.objects.stateful_set.claims_of(ordinal) {
+
+    let claims = snapshot.objects.claims.known().ok()?;
+    for name in snapshot.objects.stateful_set.claim_names(ordinal) {
         match claims.iter().find(|claim| claim.name == name) {
             None => return Some(format!("there is no PVC {name}")),
             Some(claim) if claim.phase != "Bound" => {
@@ -144,24 +155,28 @@ fn obstacle(
             }
             Some(_) => {}
         }
-        if let Some((node, trouble)) = homes
+
+        if let Some((node, problem)) = claim_nodes
             .get(&name)
-            .and_then(|node| Some((&node.name, trouble(&node.ready)?)))
+            .and_then(|node| Some((&node.name, node_problem(&node.ready)?)))
         {
             return Some(format!(
-                "the volume of {name} is on node {node}, which {trouble}"
+                "the volume of {name} is on node {node}, which {problem}"
             ));
         }
     }
+
     let node = member?.pod.as_ref()?.node.as_ref()?;
-    let nodes = seen.objects.nodes.known().ok()?;
+    let nodes = snapshot.objects.nodes.known().ok()?;
     match nodes.iter().find(|known| known.name == *node) {
-        Some(known) => trouble(&known.ready).map(|trouble| format!("its node {node} {trouble}")),
+        Some(known) => {
+            node_problem(&known.ready).map(|problem| format!("its node {node} {problem}"))
+        }
         None => Some(format!("its node {node} does not exist any more")),
     }
 }
 
-fn trouble(ready: &NodeReady) -> Option<String> {
+fn node_problem(ready: &NodeReady) -> Option<String> {
     match ready {
         NodeReady::Yes => None,
         NodeReady::No(why) => Some(format!("is NotReady ({why})")),

@@ -5,83 +5,101 @@ use serde_json::json;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
-use super::refusal::refusal_in;
-use super::{Helper, HelperKind, Template};
+use super::refusal::find_script_refusal;
+use super::{Helper, HelperBuilder, HelperKind};
 
-/// Takes the copy, prepares it, and moves it into place when it is complete.
-const SEED: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
+/// The script that receives a copy, prepares it, and moves it into place when it is complete.
+const SEED_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
 
-/// The tasks of a helper when a replica gets a new copy. `mark`: identifies the operation.
+/// A task of a helper that replaces the data of a replica by a copy. `operation_id` identifies the
+/// operation that the copy belongs to.
 #[derive(Clone, Copy, Debug)]
-pub enum Renewal<'a> {
-    /// Takes a copy from another pod, and stores it beside the old data.
-    Copy { mark: &'a str, is_primary: bool },
+pub enum ReseedTask<'a> {
+    /// Receives a copy from another pod, and stores it beside the old data.
+    Copy {
+        operation_id: &'a str,
+        is_donor_primary: bool,
+    },
     /// Replaces the old data by the copy.
-    Place { mark: &'a str },
+    Install { operation_id: &'a str },
     /// Deletes the copy.
     Discard,
 }
 
-impl Template<'_> {
-    /// A helper that takes a copy to the data directory of a new ordinal.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn seeder(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, String> {
-        let mut helper = self.taker(ordinal, None, datadir, &["new"])?;
-        // The new volume is created where this pod runs, and the member must be able to run there, too: usually on another node than the
-        // others.
-        let members = json!({"matchLabels": self.template["metadata"]["labels"]});
-        let apart = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": members});
-        helper.job["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"] = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": apart}]});
+impl HelperBuilder<'_> {
+    /// Builds a helper that receives a copy in the data directory of a new ordinal.
+    pub fn seed_helper(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, String> {
+        let mut helper = self.copy_receiving_helper(ordinal, None, datadir, &["new"])?;
+
+        // The new volume is created where this pod runs, and the member must be able to run there,
+        // too: usually on another node than the others.
+        let members = json!({"matchLabels": self.pod_template["metadata"]["labels"]});
+        let anti_affinity_term =
+            json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": members});
+        helper.job_manifest["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"] = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": anti_affinity_term}]});
         Ok(helper)
     }
 
-    /// A helper for a replica whose data is replaced by a copy. `pod`: the one of the replica.
-    ///
-    /// # Errors
-    /// Why it cannot be made, as one sentence.
-    pub fn renewer(
+    /// Builds a helper for one `task` of replacing a replica's data by a copy. `pod` is the pod of
+    /// that replica.
+    pub fn reseed_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
-        task: Renewal<'_>,
+        task: ReseedTask<'_>,
     ) -> Result<Helper, String> {
         match task {
-            Renewal::Copy { mark, is_primary } => {
-                let donor = if is_primary { "primary" } else { "replica" };
-                self.taker(ordinal, pod, datadir, &["copy", mark, donor])
+            ReseedTask::Copy {
+                operation_id,
+                is_donor_primary,
+            } => {
+                let donor = if is_donor_primary {
+                    "primary"
+                } else {
+                    "replica"
+                };
+                self.copy_receiving_helper(ordinal, pod, datadir, &["copy", operation_id, donor])
             }
-            Renewal::Place { mark } => self.changer(
+            ReseedTask::Install { operation_id } => self.data_writing_helper(
                 ordinal,
-                HelperKind::Place,
+                HelperKind::InstallCopy,
                 pod,
                 datadir,
-                &json!(["sh", "-c", SEED, "seed", datadir, "place", mark]),
+                &json!([
+                    "sh",
+                    "-c",
+                    SEED_SCRIPT,
+                    "seed",
+                    datadir,
+                    "place",
+                    operation_id
+                ]),
             ),
-            Renewal::Discard => self.changer(
+            ReseedTask::Discard => self.data_writing_helper(
                 ordinal,
-                HelperKind::Place,
+                HelperKind::InstallCopy,
                 pod,
                 datadir,
-                &json!(["sh", "-c", SEED, "seed", datadir, "discard"]),
+                &json!(["sh", "-c", SEED_SCRIPT, "seed", datadir, "discard"]),
             ),
         }
     }
 
-    fn taker(
+    fn copy_receiving_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
         task: &[&str],
     ) -> Result<Helper, String> {
-        let command = [&["sh", "-c", SEED, "seed", datadir], task].concat();
-        let mut helper = self.changer(ordinal, HelperKind::Seed, pod, datadir, &json!(command))?;
-        let database = self.database()?;
-        // Preparing a copy is the crash recovery of the server.
-        helper.job["spec"]["template"]["spec"]["containers"][0]["resources"] =
+        let command = [&["sh", "-c", SEED_SCRIPT, "seed", datadir], task].concat();
+        let mut helper =
+            self.data_writing_helper(ordinal, HelperKind::Seed, pod, datadir, &json!(command))?;
+
+        let database = self.database_container()?;
+        // Preparing a copy is a crash recovery, so it gets the resources of the server.
+        helper.job_manifest["spec"]["template"]["spec"]["containers"][0]["resources"] =
             if database["resources"].is_null() {
                 json!({})
             } else {
@@ -91,26 +109,25 @@ impl Template<'_> {
     }
 }
 
-/// Whether the log of such a helper confirms that it is done.
-///
-/// # Errors
-/// It is not, or that is unknown; as one sentence.
-pub fn finished(log: &str) -> Result<(), String> {
-    if let Some(why) = refusal_in(log) {
+/// Checks that the log of a seed or reseed helper confirms that it has finished.
+pub fn confirm_seed_finished(log: &str) -> Result<(), String> {
+    if let Some(why) = find_script_refusal(log) {
         return Err(why);
     }
+
     if log
         .lines()
         .any(|line| line.trim_end() == "kubectl-mariadb: finished")
     {
         return Ok(());
     }
-    let said = log
+
+    let last_line = log
         .lines()
         .map(str::trim)
         .rfind(|line| !line.is_empty())
         .unwrap_or("nothing");
     Err(format!(
-        "its helper pod did not finish; last output: {said}"
+        "its helper pod did not finish; last output: {last_line}"
     ))
 }

@@ -4,46 +4,55 @@ use serde_json::{Value, json};
 
 use crate::model::names::Ordinal;
 
-use super::backups::{mounted, standing_command};
-use super::containers::small;
-use super::manifest::{CONTAINER, helper_job};
+use super::backups::{backup_volume_and_mount, idle_command};
+use super::containers::small_container;
+use super::manifest::{HELPER_CONTAINER, helper_job};
 use super::{Helper, HelperKind};
 
-/// The user `mysql` of the official image.
-const MYSQL_USER: u32 = 999;
+/// The UID of the user `mysql` in the official image.
+const MYSQL_UID: u32 = 999;
 
-/// Helpers for the PVC `claim`, the best first. The user of the image, usually root, can read the
-/// files of any owner; a namespace with the restricted Pod Security Standard accepts only the second.
+/// Two helpers that mount the PVC `claim`, in order of preference. The first runs as the image's
+/// user, usually root, and can read the files of any owner. A namespace with the restricted Pod
+/// Security Standard accepts only the second.
 #[must_use]
-pub fn standalone_stores(mark: &str, image: &str, claim: &str, writes: bool) -> [Helper; 2] {
+pub fn standalone_storage_helpers(
+    name_suffix: &str,
+    image: &str,
+    claim: &str,
+    is_writable: bool,
+) -> [Helper; 2] {
     let restricted = json!({
-        "runAsNonRoot": true, "runAsUser": MYSQL_USER, "runAsGroup": MYSQL_USER,
+        "runAsNonRoot": true, "runAsUser": MYSQL_UID, "runAsGroup": MYSQL_UID,
         "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
         "seccompProfile": {"type": "RuntimeDefault"},
     });
+
     [Value::Null, restricted].map(|context| {
-        let (kind, name) = (HelperKind::Store, format!("kubectl-mariadb-store-{mark}"));
-        let (volume, mount) = mounted(claim, writes);
-        let like = json!({"securityContext": context});
+        let kind = HelperKind::BackupStorage;
+        let name = format!("kubectl-mariadb-store-{name_suffix}");
+        let (volume, mount) = backup_volume_and_mount(claim, is_writable);
+        let container_template = json!({"securityContext": context});
         let spec = json!({
             "restartPolicy": "Never",
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "terminationGracePeriodSeconds": 5,
             "activeDeadlineSeconds": kind.lifetime().as_secs(),
-            "containers": [small(&like, image, &standing_command(), vec![&mount], !writes)],
+            "containers": [small_container(&container_template, image, &idle_command(), vec![&mount], !is_writable)],
             "volumes": [volume],
         });
+
         Helper {
-            job: helper_job(&name, kind, &spec),
+            job_manifest: helper_job(&name, kind, &spec),
             name,
             ordinal: Ordinal(0),
             kind,
-            claims: vec![(claim.to_owned(), writes)],
+            claims: vec![(claim.to_owned(), is_writable)],
             node: None,
-            mounts: Vec::new(),
+            mount_paths: Vec::new(),
             image: image.to_owned(),
-            containers: vec![CONTAINER.to_owned()],
+            container_names: vec![HELPER_CONTAINER.to_owned()],
         }
     })
 }

@@ -1,40 +1,49 @@
-//! A trial start: the bootstrap pod with the start program of the StatefulSet, without its data, and without names by which it could
-//! find other members. Its server gets an option with an invalid value. If it ends with an error that names this value, the bootstrap
-//! switch would have reached it, too.
+//! A trial start runs the bootstrap pod with the start program of the StatefulSet, but without its
+//! data and without DNS to find other members. Its server gets an option with an invalid value. If
+//! it exits with an error that names this value, the bootstrap switch would have reached it, too.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::decide::operation::bootstrap;
+use crate::decide::operation::galera::bootstrap_pod;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
-use super::containers::small;
-use super::manifest::{CONTAINER, SCRATCH, data_volume, is_claim, without_token};
-use super::switch::ServerOption;
-use super::variables::{for_paths, list, name_as};
-use super::{Helper, HelperKind, Template};
+use super::containers::small_container;
+use super::manifest::{
+    HELPER_CONTAINER, SCRATCH_VOLUME, data_volume_name, is_claim_volume,
+    remove_service_account_token,
+};
+use super::server_option::ServerOption;
+use super::variables::{array_items, copy_sub_path_variables, set_pod_name_variables};
+use super::{Helper, HelperBuilder, HelperKind};
 
 /// The result of a trial start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TrialResult {
     /// The server read the option.
-    Reached,
-    /// It did not, or its pod cannot be started: a bootstrap pod would end the same way.
-    Missed(String),
-    /// No server was started, perhaps because the start program waits for what a trial does not have.
-    Unclear(String),
+    #[serde(rename = "reached")]
+    OptionRead,
+    /// The server did not read the option, or its pod cannot be started. A bootstrap pod would fail
+    /// the same way.
+    #[serde(rename = "missed")]
+    OptionNotRead(String),
+    /// No server was started, perhaps because the start program waits for something that a trial
+    /// lacks.
+    #[serde(rename = "unclear")]
+    Inconclusive(String),
     /// An init container failed, perhaps for lack of something that only a real pod has.
     InitFailed(String),
 }
 
-/// Makes the empty volume look like the data of a stopped member, so that the start program does the same as at a restart.
-const PREPARE: &str = "mkdir -p \"$1/mysql\" && printf 'version: 2.1\\nuuid: 6b3cf7a1-0000-11f1-8000-000000000001\\nseqno: 1\\nsafe_to_bootstrap: 1\\n' \
+/// The script that makes an empty volume look like the data of a stopped member, so that the start
+/// program behaves as at a restart.
+const FAKE_DATADIR_SCRIPT: &str = "mkdir -p \"$1/mysql\" && printf 'version: 2.1\\nuuid: 6b3cf7a1-0000-11f1-8000-000000000001\\nseqno: 1\\nsafe_to_bootstrap: 1\\n' \
                        >\"$1/grastate.dat\"";
 
-/// Fields that a trial start does not require.
-const LEFT_OUT: [&str; 6] = [
+/// Fields of the database container that a trial start does not require.
+const OMITTED_CONTAINER_FIELDS: [&str; 6] = [
     "livenessProbe",
     "readinessProbe",
     "startupProbe",
@@ -43,61 +52,74 @@ const LEFT_OUT: [&str; 6] = [
     "resources",
 ];
 
-impl Template<'_> {
-    /// The trial start of one ordinal. `pod`: the ordinal's pod, if it is on a node.
+impl HelperBuilder<'_> {
+    /// Builds the helper for the trial start of one ordinal. `pod` is the pod of that ordinal, if
+    /// it is scheduled.
     ///
     /// # Errors
-    /// Why there is no way to bootstrap the cluster from this pod template, as one sentence.
-    pub fn trial(
+    /// If the cluster cannot be bootstrapped from this pod template.
+    pub fn trial_start_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
     ) -> Result<Helper, String> {
-        let mut whole =
-            bootstrap::pod(self.set, self.template, ordinal, false, ServerOption::Trial)?;
-        let name = self.set.layout.container.as_str();
-        let database =
-            list(&whole["spec"]["containers"]).find(|container| container["name"] == name);
+        let mut bootstrap_pod = bootstrap_pod::build_bootstrap_pod(
+            self.set,
+            self.pod_template,
+            ordinal,
+            false,
+            ServerOption::Trial,
+        )?;
+        let name = self.set.layout.server_container.as_str();
+        let database = array_items(&bootstrap_pod["spec"]["containers"])
+            .find(|container| container["name"] == name);
         let mut database = database
             .cloned()
             .ok_or_else(|| format!("the pod template has no container {name}"))?;
-        let image = self.image(&database, pod);
-        let data = data_volume(&database, datadir).cloned();
-        let own = ordinal.pod(&self.set.name);
-        let mut initial = self.initial(&database, data.as_ref());
-        initial
-            .iter_mut()
-            .for_each(|container| name_as(container, &own));
-        let prepare = json!(["sh", "-c", PREPARE, "prepare", datadir]);
-        let mounts = list(&database["volumeMounts"])
+        let image = self.member_image(&database, pod);
+        let data = data_volume_name(&database, datadir).cloned();
+        let member_pod_name = ordinal.pod_name(&self.set.name);
+
+        let mut init_containers = self.required_init_containers(&database, data.as_ref());
+        for container in &mut init_containers {
+            set_pod_name_variables(container, &member_pod_name);
+        }
+
+        let prepare = json!(["sh", "-c", FAKE_DATADIR_SCRIPT, "prepare", datadir]);
+        let mounts = array_items(&database["volumeMounts"])
             .filter(|mount| Some(&mount["name"]) == data.as_ref())
             .collect();
-        let mut first = small(&database, &image, &prepare, mounts, false);
-        first["name"] = json!("prepare");
-        for_paths(&mut first, &database, &own);
-        initial.insert(0, first);
+        let mut prepare_container = small_container(&database, &image, &prepare, mounts, false);
+        prepare_container["name"] = json!("prepare");
+        copy_sub_path_variables(&mut prepare_container, &database, &member_pod_name);
+        init_containers.insert(0, prepare_container);
+
         if let Some(fields) = database.as_object_mut() {
-            fields.retain(|field, _| !LEFT_OUT.contains(&field.as_str()));
+            fields.retain(|field, _| !OMITTED_CONTAINER_FIELDS.contains(&field.as_str()));
         }
-        database["name"] = json!(CONTAINER);
+        database["name"] = json!(HELPER_CONTAINER);
         database["image"] = json!(image);
         database["imagePullPolicy"] = json!("IfNotPresent");
         database["resources"] = json!({"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "1", "memory": "512Mi"}});
-        let mut spec = self.pod_spec(pod);
-        let scratch = json!({"name": SCRATCH, "emptyDir": {}});
-        let volumes = list(&whole["spec"]["volumes"]).map(|volume| harmless(volume, data.as_ref()));
+
+        let mut spec = self.base_pod_spec(pod);
+        let scratch = json!({"name": SCRATCH_VOLUME, "emptyDir": {}});
+        let volumes = array_items(&bootstrap_pod["spec"]["volumes"])
+            .map(|volume| trial_volume(volume, data.as_ref()));
         spec["volumes"] = volumes.chain([scratch]).collect();
-        for container in initial.iter_mut().chain([&mut database]) {
-            spare(container, &spec["volumes"], data.as_ref());
+        for container in init_containers.iter_mut().chain([&mut database]) {
+            protect_shared_mounts(container, &spec["volumes"], data.as_ref());
         }
-        (spec["containers"], spec["initContainers"]) = (json!([database]), json!(initial));
+        (spec["containers"], spec["initContainers"]) = (json!([database]), json!(init_containers));
+
         let service = &self.set.service_name;
-        (spec["hostname"], spec["subdomain"]) = (json!(own), json!(service));
-        // No name is resolved: a server that did not get the option would otherwise join the running cluster.
+        (spec["hostname"], spec["subdomain"]) = (json!(member_pod_name), json!(service));
+        // Disable DNS: otherwise a server that did not get the option would join the running
+        // cluster.
         (spec["dnsPolicy"], spec["dnsConfig"]) =
             (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
-        let names = [service.clone(), format!("{own}.{service}")];
+        let names = [service.clone(), format!("{member_pod_name}.{service}")];
         let names = names.iter().flat_map(|name| {
             let namespace = &self.set.namespace;
             [
@@ -111,59 +133,69 @@ impl Template<'_> {
             spec["hostAliases"] =
                 json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
         }
-        let mut helper = self.unclaimed(ordinal, HelperKind::Trial, &image, &spec);
+
+        let mut helper = self.helper_from_spec(ordinal, HelperKind::TrialStart, &image, &spec);
         helper.node = pod.and_then(|pod| pod.node.clone());
-        if let (Some(own), Some(annotations)) = (
-            helper.job["spec"]["template"]["metadata"]["annotations"].as_object_mut(),
-            whole["metadata"]["annotations"].as_object_mut(),
+        if let (Some(helper_annotations), Some(annotations)) = (
+            helper.job_manifest["spec"]["template"]["metadata"]["annotations"].as_object_mut(),
+            bootstrap_pod["metadata"]["annotations"].as_object_mut(),
         ) {
-            own.extend(
+            helper_annotations.extend(
                 std::mem::take(annotations)
                     .into_iter()
                     .filter(|(key, _)| key.starts_with("kubectl-mariadb/")),
             );
         }
+
         Ok(helper)
     }
 }
 
-/// The volume, or an empty one if the real one may contain data.
-fn harmless(volume: &Value, data: Option<&Value>) -> Value {
-    const HOLD_NONE: [&str; 5] = [
+/// The volume to use in a trial start: an `emptyDir` if `volume` may contain data, otherwise a copy
+/// in which a PVC is read-only.
+fn trial_volume(volume: &Value, data: Option<&Value>) -> Value {
+    const DATALESS_VOLUME_KINDS: [&str; 5] = [
         "configMap",
         "secret",
         "projected",
         "downwardAPI",
         "emptyDir",
     ];
+
     let mut volume = volume.clone();
-    let holds_none = HOLD_NONE.iter().any(|kind| !volume[*kind].is_null());
-    if !holds_none
-        && (data == Some(&volume["name"]) || (!is_claim(&volume) && volume["hostPath"].is_null()))
+    let is_dataless = DATALESS_VOLUME_KINDS
+        .iter()
+        .any(|kind| !volume[*kind].is_null());
+    if !is_dataless
+        && (data == Some(&volume["name"])
+            || (!is_claim_volume(&volume) && volume["hostPath"].is_null()))
     {
         return json!({"name": volume["name"], "emptyDir": {}});
     }
-    if is_claim(&volume) {
+
+    if is_claim_volume(&volume) {
         volume["persistentVolumeClaim"]["readOnly"] = json!(true);
     }
-    without_token(&mut volume);
+    remove_service_account_token(&mut volume);
     volume
 }
 
-/// Volumes on a PVC or on the node, which others use, are mounted read-only.
-fn spare(container: &mut Value, volumes: &Value, data: Option<&Value>) {
-    let shared = |name: &Value| {
+/// Makes the mounts of PVCs and `hostPath` volumes read-only, because other pods use them.
+fn protect_shared_mounts(container: &mut Value, volumes: &Value, data: Option<&Value>) {
+    let is_shared = |name: &Value| {
         data != Some(name)
-            && list(volumes).any(|volume| {
-                volume["name"] == *name && (is_claim(volume) || !volume["hostPath"].is_null())
+            && array_items(volumes).any(|volume| {
+                volume["name"] == *name
+                    && (is_claim_volume(volume) || !volume["hostPath"].is_null())
             })
     };
+
     for mount in container["volumeMounts"]
         .as_array_mut()
         .into_iter()
         .flatten()
     {
-        if shared(&mount["name"]) {
+        if is_shared(&mount["name"]) {
             mount["readOnly"] = json!(true);
         }
     }

@@ -1,9 +1,10 @@
-//! Environment variables of a pod that stands for a pod of the StatefulSet.
+//! Environment variables of a pod that stands in for a pod of the StatefulSet.
 
 use serde_json::{Value, json};
 
-/// Sets the name of the member's pod, on which start scripts and paths depend: this pod has another one.
-pub fn name_as(container: &mut Value, pod: &str) {
+/// Sets every variable that refers to `metadata.name` to `pod`, the name of the member's pod. Start
+/// scripts and paths depend on that name, and the stand-in pod has another one.
+pub fn set_pod_name_variables(container: &mut Value, pod: &str) {
     for variable in container
         .get_mut("env")
         .and_then(Value::as_array_mut)
@@ -16,38 +17,41 @@ pub fn name_as(container: &mut Value, pod: &str) {
     }
 }
 
-/// Gives `container` those variables of `database` without which Kubernetes cannot resolve the `subPathExpr` of its mounts.
-pub(super) fn for_paths(container: &mut Value, database: &Value, pod: &str) {
-    let mut wanted: Vec<String> = list(&container["volumeMounts"])
+/// Copies to `container` the variables of `database` that Kubernetes needs to resolve the
+/// `subPathExpr` of its mounts.
+pub(super) fn copy_sub_path_variables(container: &mut Value, database: &Value, pod: &str) {
+    let mut pending: Vec<String> = array_items(&container["volumeMounts"])
         .filter_map(|mount| mount["subPathExpr"].as_str())
-        .flat_map(referred)
+        .flat_map(referenced_variables)
         .collect();
     let mut needed = vec![];
-    while let Some(name) = wanted.pop().filter(|_| needed.len() < 100) {
+    while let Some(name) = pending.pop().filter(|_| needed.len() < 100) {
         if !needed.contains(&name) {
-            let value = list(&database["env"])
+            let value = array_items(&database["env"])
                 .find(|variable| variable["name"] == name.as_str())
                 .and_then(|found| found["value"].as_str());
-            wanted.extend(value.into_iter().flat_map(referred));
+            pending.extend(value.into_iter().flat_map(referenced_variables));
             needed.push(name);
         }
     }
+
     if needed.is_empty() {
         return;
     }
-    // In their order: a variable may refer to those before it.
-    let variables: Vec<&Value> = list(&database["env"])
+
+    // Keep their order: a variable may refer to those before it.
+    let variables: Vec<&Value> = array_items(&database["env"])
         .filter(|variable| needed.iter().any(|name| variable["name"] == name.as_str()))
         .collect();
     if variables.len() < needed.len() && !database["envFrom"].is_null() {
         container["envFrom"] = database["envFrom"].clone();
     }
     container["env"] = json!(variables);
-    name_as(container, pod);
+    set_pod_name_variables(container, pod);
 }
 
-/// The names in `$(NAME)`.
-fn referred(text: &str) -> Vec<String> {
+/// The names of the variables that `text` refers to as `$(NAME)`.
+fn referenced_variables(text: &str) -> Vec<String> {
     text.split("$(")
         .skip(1)
         .filter_map(|rest| Some(rest.split_once(')')?.0.to_owned()))
@@ -55,12 +59,12 @@ fn referred(text: &str) -> Vec<String> {
 }
 
 /// The elements of a list in a manifest, which may be missing.
-pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
+pub fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Adds to a list, which may be missing.
-pub(super) fn push(list: &mut Value, item: Value) {
+/// Appends to a list in a manifest, and creates the list if it is missing.
+pub(super) fn push_item(list: &mut Value, item: Value) {
     match list.as_array_mut() {
         Some(items) => items.push(item),
         None => *list = json!([item]),

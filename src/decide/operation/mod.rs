@@ -1,78 +1,43 @@
-//! Operations: commands of several steps. Any client can resume one whose process has ended.
+//! Operations are commands that take several steps. Any client can resume an operation whose
+//! process has ended.
 //!
-//! A decider runs again before every step. It returns a forecast of all remaining steps. Only the first one is carried out, then the
-//! cluster is checked again. A step may run while it is the first of the forecast, and is complete when it no longer is. To resume an
-//! operation means to run its decider again.
+//! A procedure decides again before every step, and returns a plan of all remaining steps. Only the
+//! first one is carried out; then the cluster is checked again. A step may run while it is the
+//! first of the plan, and is complete when it no longer is. Resuming an operation simply means
+//! deciding again.
 //!
 //! # How to add an operation
 //!
-//! Write a module beside [`expand`], with a function `begin` and a type that implements [`procedure::Procedure`]. `begin` runs on the first
-//! check, before the user is asked: it refuses, or returns what the cluster will not show later. The decider runs before every step, on any
-//! state that a killed command can leave. It must not act on a range that another client wrote ([`gates::changed_outside`]), and asks
+//! Write a module beside [`expand`], with a function like `begin_expand` and a type that implements
+//! [`plan::procedure::Procedure`]. The function runs on the first check, before the user is asked.
+//! It refuses, or returns the facts that the cluster will not show later. The procedure decides
+//! before every step, in any state that a killed command can leave behind. It must not act on a
+//! range that another client wrote ([`checks::gates::check_external_changes`]), and asks
 //! [`manager`] what mariadb-operator does differently.
 //!
-//! Register it in six files: this one, [`goal`], [`intent`] (what the user requests), [`task`] (what the journal keeps), `cli::operation`
-//! and `commands::operation::begin`. Its examples belong in `cli::manual`, and its cut points in `tests/operations`.
+//! Register the operation in six files: this one, [`goal`], [`intent`] (what the user requests),
+//! [`task`] (what the journal stores), `cli::operation` and `commands::operation::begin`. Its
+//! examples belong in `cli::manual`, and the tests that interrupt it in `tests/operations`.
 //!
-//! Steps consist of [`action::Action`]s: each is one change that is either made or not, or a read by helper pods. A new kind of change is a
-//! variant there, with its [`action::Nature`], and an arm in `carry_out::act`. A step has the same `id` in every forecast. The irreversible
-//! one is marked by [`plan::Step::without_return`].
+//! Each step has one [`plan::action::Action`]: a single change that is either made or not, or a
+//! read by helper pods. A new kind of change needs a variant there, its
+//! [`plan::action::ActionProperties`], and an arm in `carry_out::act`. A step has the same `id` in
+//! every plan. Mark the irreversible step with [`plan::Step::into_irreversible`].
 //!
-//! [`bootstrapping`] leads from a stopped cluster with a bootstrap node to the whole cluster, and [`undo`] reverts changes of the range and of
-//! `whenScaled`, the last one first.
+//! [`bootstrap_sequence`] leads from a stopped cluster with a known bootstrap node to the running
+//! cluster. [`undo`] reverts changes of the range and of `whenScaled`, the last one first.
 
-pub mod abort;
-pub mod action;
-mod alone;
-pub mod beginning;
-pub mod bootstrap;
-pub mod bootstrapping;
-pub mod choice;
-mod closing;
-pub mod departure;
-pub mod expand;
-pub mod formation;
-pub mod gates;
-pub mod give_up;
-pub mod goal;
-mod hold;
-mod init_containers;
-pub mod intent;
-pub mod journal;
-pub mod learned;
+pub mod checks;
+pub mod galera;
+pub mod lifecycle;
 pub mod manager;
-pub mod memo;
-mod next_step;
-pub mod outside;
-pub mod pacing;
 pub mod plan;
-pub mod pod_labels;
-mod preflight;
-pub mod primary_move;
-pub mod procedure;
-pub mod prospect;
-pub mod prune;
+pub mod primary;
+pub mod pvc;
 pub mod rebuild;
-pub mod recover;
-mod recoverable;
-pub mod replace;
-pub mod restart;
-mod restarted_primary;
 pub mod restore;
-pub mod resumption;
+pub mod rolling;
 pub mod scale;
-mod standby;
-mod start;
-mod stop;
-pub mod stopped;
-pub mod switchover;
-pub mod task;
-mod trial;
-mod undo;
-pub mod upgrade;
-pub mod waits;
-mod writable;
-mod zero;
 
 #[cfg(test)]
 pub mod testing;
@@ -82,20 +47,27 @@ mod tests;
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
-use goal::Goal;
-use manager::steering;
-use memo::Memo;
+use lifecycle::task::Task;
+use manager::settings;
 use plan::Decision;
-use task::Task;
+use plan::goal::Goal;
+use plan::memo::Memo;
 
-/// What to do next.
+/// Decides what an operation does next, including the steps that suspend and resume
+/// mariadb-operator.
 ///
 /// # Errors
-/// A required fact is not known. Before the first step this is a refusal, later a wait with a time limit.
-pub fn decide(goal: Goal, task: &Task, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    let decision = steering::out_of_the_way(seen, memo, task.decide(seen, memo)?);
-    Ok(if goal.gives_back() {
-        steering::given_back(seen, memo, decision)
+/// A required fact is not known. Before the first step this is a refusal, later a wait with a time
+/// limit.
+pub fn decide_operation(
+    goal: Goal,
+    task: &Task,
+    snapshot: &Snapshot,
+    memo: &Memo,
+) -> Result<Decision, Why> {
+    let decision = settings::suspend_operator_first(snapshot, memo, task.decide(snapshot, memo)?);
+    Ok(if goal.resumes_operator() {
+        settings::resume_operator_last(snapshot, memo, decision)
     } else {
         decision
     })

@@ -1,47 +1,48 @@
-//! New operations, for tests.
+//! Test helpers that begin operations.
 
 use std::ops::{Deref, DerefMut};
 
-use crate::model::custody::Custody;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
+use crate::model::other_controllers::OtherControllers;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::noon;
 
-use super::beginning::Beginning;
-use super::goal::Goal;
-use super::intent::Intent;
-use super::journal::Operation;
-use super::manager::scale::Operated;
-use super::memo::{Choice, Memo};
+use super::galera::chosen_bootstrap_node;
+use super::lifecycle::intent::Intent;
+use super::lifecycle::journal::Operation;
+use super::lifecycle::task::Task;
+use super::plan::begin_decision::BeginDecision;
+use super::plan::goal::Goal;
+use super::plan::memo::{BootstrapChoice, Memo};
 use super::plan::{Decision, Plan, Refusal};
-use super::rebuild::Rebuild;
-use super::rebuild::replica::Renewed;
-use super::restore::in_place::Restoring;
+use super::primary::switchover::failover;
+use super::primary::switchover::{Switchover, SwitchoverRequest};
+use super::rebuild::GaleraRebuild;
+use super::rebuild::replica::RebuildReplica;
+use super::restore::in_place::InPlaceRestore;
+use super::rolling::upgrade;
 use super::scale::Scale;
-use super::switchover::{Promotion, Switchover, failover};
-use super::task::Task;
-use super::upgrade::Upgrade;
-use super::{choice, rebuild, scale, upgrade};
+use super::{rebuild, scale};
 
-/// No other controller changes the StatefulSet.
-pub const UNMANAGED: Custody = Custody {
+/// A StatefulSet that no other controller changes.
+pub const NO_OTHER_CONTROLLERS: OtherControllers = OtherControllers {
     gitops: None,
-    gitops_paused: false,
-    helm: None,
-    horizontal: Fact::Known(Vec::new()),
-    vertical: Fact::Unknown(Why::NotAsked),
+    is_gitops_paused: false,
+    helm_release: None,
+    horizontal_autoscalers: Fact::Known(Vec::new()),
+    vertical_autoscalers: Fact::Unknown(Why::NotAsked),
 };
 
-/// What the journal keeps of an operation that has just begun.
+/// The journal's state of an operation that has just begun.
 #[derive(Clone, Debug, PartialEq)]
-pub struct New {
+pub struct NewOperation {
     pub goal: Goal,
     pub memo: Memo,
     pub task: Task,
 }
 
-impl Deref for New {
+impl Deref for NewOperation {
     type Target = Memo;
 
     fn deref(&self) -> &Memo {
@@ -49,103 +50,105 @@ impl Deref for New {
     }
 }
 
-impl DerefMut for New {
+impl DerefMut for NewOperation {
     fn deref_mut(&mut self) -> &mut Memo {
         &mut self.memo
     }
 }
 
+/// Defines an accessor for the state of one kind of task.
 macro_rules! task {
-    ($name:ident, $kind:ident) => {
-        pub fn $name(&mut self) -> &mut $kind {
+    ($name:ident, $variant:path, $state:ty) => {
+        pub fn $name(&mut self) -> &mut $state {
             match &mut self.task {
-                Task::$kind(own) => own,
+                $variant(state) => state,
                 other => panic!("{other:?}"),
             }
         }
     };
 }
 
-impl New {
-    task!(rebuild, Rebuild);
-    task!(renewed, Renewed);
-    task!(upgrade, Upgrade);
-    task!(scale, Scale);
-    task!(operated, Operated);
-    task!(switchover, Switchover);
-    task!(restoring, Restoring);
+impl NewOperation {
+    task!(rebuild, Task::Rebuild, GaleraRebuild);
+    task!(renewed, Task::RebuildReplica, RebuildReplica);
+    task!(scale, Task::Scale, Scale);
+    task!(switchover, Task::Switchover, Switchover);
+    task!(restoring, Task::InPlaceRestore, InPlaceRestore);
 
-    pub fn next(&self, seen: &Snapshot) -> Result<Decision, Why> {
-        super::decide(self.goal, &self.task, seen, &self.memo)
+    pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
+        super::decide_operation(self.goal, &self.task, snapshot, &self.memo)
     }
 
-    pub fn operation(self) -> Operation {
+    pub fn into_operation(self) -> Operation {
         Operation {
             goal: self.goal,
-            aborting: false,
+            is_aborting: false,
             holder: None,
-            beat: 0,
-            stop_asked: false,
-            started: noon(),
-            renewed: noon(),
-            plan: Plan::default(),
+            heartbeat: 0,
+            is_stop_requested: false,
+            started_at: noon(),
+            renewed_at: noon(),
+            confirmed_plan: Plan::default(),
             memo: self.memo,
             task: self.task,
-            begun: Vec::new(),
+            started_steps: Vec::new(),
         }
     }
 }
 
-/// The command without any flag, about db-0 where it needs a pod.
-pub fn plainly(goal: Goal) -> Intent {
+/// The command for `goal` without any flag. It targets db-0 if it needs a pod.
+pub fn default_intent(goal: Goal) -> Intent {
     let ordinal = Ordinal(0);
     match goal {
         Goal::Stop => Intent::Stop,
         Goal::Start => Intent::Start,
-        Goal::Recover => Intent::Recover(choice::RecoveryRequest::default()),
-        Goal::Bootstrap => Intent::Recover(choice::RecoveryRequest {
-            choice: Some(Choice {
+        Goal::Recover => Intent::Recover(chosen_bootstrap_node::RecoveryRequest::default()),
+        Goal::Bootstrap => Intent::Recover(chosen_bootstrap_node::RecoveryRequest {
+            choice: Some(BootstrapChoice {
                 ordinal,
-                accepted: None,
+                accepted_loss: None,
             }),
-            ..choice::RecoveryRequest::default()
+            ..super::galera::chosen_bootstrap_node::RecoveryRequest::default()
         }),
         Goal::Rebuild => Intent::Rebuild(rebuild::RebuildRequest {
             ordinal,
-            new_volume: false,
-            accepted: None,
+            needs_new_volume: false,
+            accepted_loss: None,
         }),
         Goal::Scale => Intent::Scale(scale::ScaleRequest {
             replicas: 2,
-            current: None,
-            volumes: scale::Volumes::Refuse,
-            accepted: None,
+            expected_replicas: None,
+            existing_volumes: scale::ExistingVolumePolicy::Refuse,
+            accepted_loss: None,
         }),
         Goal::Suspend => Intent::Suspend,
         Goal::Unsuspend => Intent::Unsuspend,
         Goal::Upgrade => Intent::Upgrade(upgrade::UpgradeRequest::default()),
         Goal::Restart => Intent::Restart(None),
-        Goal::Switchover => Intent::Switchover(Promotion::default()),
+        Goal::Switchover => Intent::Switchover(SwitchoverRequest::default()),
         Goal::Failover => Intent::Failover(failover::FailoverRequest::default()),
         _ => panic!("{goal:?} requires arguments"),
     }
 }
 
-/// What begins; or the refusal, or the reason for which nothing does.
-pub fn begun(intent: &Intent, seen: &Snapshot) -> Result<New, Result<Refusal, String>> {
-    match intent.begin(seen, &UNMANAGED, None) {
-        Ok(Beginning::Begin(memo, task)) => Ok(New {
+/// Begins an operation. Fails with the refusal, or with the reason why nothing begins.
+pub fn try_begin_operation(
+    intent: &Intent,
+    snapshot: &Snapshot,
+) -> Result<NewOperation, Result<Refusal, String>> {
+    match intent.decide_begin(snapshot, &NO_OTHER_CONTROLLERS, None) {
+        Ok(BeginDecision::Begin(memo, task)) => Ok(NewOperation {
             goal: intent.goal(),
             memo: *memo,
             task,
         }),
-        Ok(Beginning::Refuse(refusal)) => Err(Ok(refusal)),
-        Ok(Beginning::Nothing(why) | Beginning::Wait { why, .. }) => Err(Err(why)),
+        Ok(BeginDecision::Refuse(refusal)) => Err(Ok(refusal)),
+        Ok(BeginDecision::NothingToDo(why) | BeginDecision::Wait { why, .. }) => Err(Err(why)),
         Err(why) => Err(Err(why.to_string())),
     }
 }
 
-/// The same, where it must not be refused.
-pub fn new(intent: &Intent, seen: &Snapshot) -> New {
-    begun(intent, seen).unwrap_or_else(|why| panic!("{why:?}"))
+/// Begins an operation, and panics if it does not begin.
+pub fn begin_test_operation(intent: &Intent, snapshot: &Snapshot) -> NewOperation {
+    try_begin_operation(intent, snapshot).unwrap_or_else(|why| panic!("{why:?}"))
 }

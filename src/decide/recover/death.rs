@@ -1,64 +1,68 @@
-//! Proof that the server of an ordinal does not run (safety F1). A node that does not respond is no proof, and neither is a missing pod:
-//! if it was deleted by force, its server may still run.
+//! Proof that the server of an ordinal does not run (safety F1). A node that does not respond is no
+//! proof, and neither is a missing pod: if it was deleted by force, its server may still run.
 
-use crate::decide::exit::database;
+use crate::decide::exit::database_container;
 use crate::model::kubernetes::{ContainerState, NodeReady, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 /// What proves that a server is dead.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Proof {
+pub enum DeathProof {
     /// The kubelet of a Ready node reports that the container has ended.
-    Ended { container: String, exit_code: i32 },
-    /// Its node no longer exists.
+    ContainerEnded { container: String, exit_code: i32 },
+    /// The node of the pod no longer exists.
     NodeGone(String),
-    /// The node has the taint that says that it is off.
+    /// The node has the out-of-service taint, which says that it is powered off.
     OutOfService(String),
 }
 
-/// The proof, if there is one.
+/// The proof that the server of a member does not run, if there is any.
 #[must_use]
-pub fn proof(seen: &Snapshot, ordinal: Ordinal) -> Option<Proof> {
-    let member = seen.members.get(&ordinal)?;
+pub fn find_death_proof(snapshot: &Snapshot, ordinal: Ordinal) -> Option<DeathProof> {
+    let member = snapshot.members.get(&ordinal)?;
     let pod = member.pod.as_ref()?;
-    let name = pod
+    let node_name = pod
         .node
         .as_ref()
-        .or_else(|| node_of_local_volume(seen, pod))?;
-    let nodes = seen.objects.nodes.known().ok()?;
-    let Some(node) = nodes.iter().find(|node| node.name == *name) else {
-        return Some(Proof::NodeGone(name.clone()));
+        .or_else(|| node_of_local_volume(snapshot, pod))?;
+
+    let nodes = snapshot.objects.nodes.known().ok()?;
+    let Some(node) = nodes.iter().find(|node| node.name == *node_name) else {
+        return Some(DeathProof::NodeGone(node_name.clone()));
     };
     if node.is_out_of_service() {
-        return Some(Proof::OutOfService(name.clone()));
+        return Some(DeathProof::OutOfService(node_name.clone()));
     }
-    let container = database(seen, member).filter(|_| node.ready == NodeReady::Yes)?;
+
+    let container =
+        database_container(snapshot, member).filter(|_| node.ready == NodeReady::Yes)?;
     let end = match &container.state {
         ContainerState::Terminated(end) => end,
-        ContainerState::Waiting { .. } => container.last_end.as_ref()?,
+        ContainerState::Waiting { .. } => container.last_termination.as_ref()?,
         ContainerState::Running { .. } | ContainerState::Unreported => return None,
     };
-    Some(Proof::Ended {
+
+    Some(DeathProof::ContainerEnded {
         container: container.name.clone(),
         exit_code: end.exit_code,
     })
 }
 
 /// The only node on which an earlier pod of the same name can have run.
-fn node_of_local_volume<'a>(seen: &'a Snapshot, pod: &Pod) -> Option<&'a String> {
-    let claims = seen.objects.claims.known().ok()?;
+fn node_of_local_volume<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a String> {
+    let claims = snapshot.objects.claims.known().ok()?;
     claims
         .iter()
-        .find(|claim| pod.claims.contains(&claim.name) && claim.is_local == Some(true))?
-        .node
+        .find(|claim| pod.claim_names.contains(&claim.name) && claim.is_local == Some(true))?
+        .selected_node
         .as_ref()
 }
 
-impl std::fmt::Display for Proof {
+impl std::fmt::Display for DeathProof {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Ended {
+            Self::ContainerEnded {
                 container,
                 exit_code,
             } => {

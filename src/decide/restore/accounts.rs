@@ -1,62 +1,68 @@
 //! Creates the accounts of a dump that the cluster lacks. Existing accounts are never changed.
 
-use crate::model::dump::inventory::{AccountForm, Inventory};
-use crate::model::dump::meaning::{Account, Meaning};
-use crate::model::dump::tokens::decode;
-use crate::model::dump::{Statement, qualify, quote_name};
-use crate::model::sql::literal;
+use crate::model::dump::inventory::{AccountForm, DumpInventory};
+use crate::model::dump::meaning::{Account, StatementMeaning};
+use crate::model::dump::tokens::decode_text;
+use crate::model::dump::{DumpStatement, quote_name, quote_qualified_name};
+use crate::model::sql::quote_string;
 
 use super::job::RestoreJob;
-use super::rewrite::Rewrite;
+use super::rewrite::StatementRewrite;
 
-/// The statements of the file that create the missing accounts and grant their privileges, each
-/// with the first account that it names.
+/// Returns the statements of the dump that create the missing accounts and grant their privileges,
+/// each with the first account that it names.
 #[must_use]
-pub fn account_statements(job: &RestoreJob, inventory: &Inventory) -> Vec<(Account, String)> {
+pub fn account_statements(job: &RestoreJob, inventory: &DumpInventory) -> Vec<(Account, String)> {
     let statements = inventory.definitions.iter().filter_map(|(statement, _)| {
-        let Meaning::Accounts { subjects, .. } = &statement.meaning else {
+        let StatementMeaning::ChangeAccounts { accounts, .. } = &statement.meaning else {
             return None;
         };
-        let is_wanted = subjects
+        let is_wanted = accounts
             .iter()
             .all(|subject| job.accounts.contains(subject))
             && !statement.tokens().accept(&["DROP"]);
-        let subject = subjects.first().filter(|_| is_wanted)?;
+        let subject = accounts.first().filter(|_| is_wanted)?;
         Some((subject.clone(), with_target_database(statement, job)))
     });
     statements.collect()
 }
 
-/// Grants privileges on the new name of a database.
-fn with_target_database(statement: &Statement, job: &RestoreJob) -> String {
+/// Rewrites a GRANT so that it refers to the new name of a renamed database.
+fn with_target_database(statement: &DumpStatement, job: &RestoreJob) -> String {
     let mut tokens = statement.tokens();
     tokens.skip_past(&["ON"]);
     tokens.accept_any(&["TABLE", "PROCEDURE", "FUNCTION"]);
 
-    let mut rewrite = Rewrite::of(statement);
+    let mut rewrite = StatementRewrite::new(statement);
     if let Some(name) = tokens.next()
-        && let Some(database) = job.scope.database(&name.unquoted().replace('\\', ""))
+        && let Some(database) = job.scope.find_database(&name.unquoted().replace('\\', ""))
         && database.source != database.target
     {
         rewrite = rewrite.replace(name.span(), quote_name(&database.target));
     }
-    decode(&rewrite.finish().text)
+
+    decode_text(&rewrite.finish().text)
 }
 
-/// Reads the rows to restore of a table of the `mysql` database from its copy in the control
-/// database, each as a list of literals: the server does not let `INSERT … SELECT` write there.
-/// `columns`: those that both versions of the table have. `None`: there is nothing to restore.
+/// Builds the query that reads the rows to restore into a table of `mysql` from its copy in the
+/// control database. Each row comes as a list of literals, because the server does not let `INSERT
+/// … SELECT` write there. `columns` are those that both versions of the table have. Returns `None`
+/// if there is nothing to restore.
 #[must_use]
-pub fn select_system_rows(
+pub fn system_rows_query(
     job: &RestoreJob,
-    inventory: &Inventory,
+    inventory: &DumpInventory,
     table: &str,
     columns: &[String],
 ) -> Option<String> {
     let (key, values): (&str, Vec<String>) = if table == "proc" {
         let databases = job.scope.databases.iter();
-        let whole = databases.filter(|it| it.tables.is_empty() && it.source == it.target);
-        ("db", whole.map(|it| literal(&it.target)).collect())
+        let whole_databases =
+            databases.filter(|it| it.selected_tables.is_empty() && it.source == it.target);
+        (
+            "db",
+            whole_databases.map(|it| quote_string(&it.target)).collect(),
+        )
     } else {
         let rows = job
             .accounts
@@ -64,10 +70,11 @@ pub fn select_system_rows(
             .filter(|it| inventory.accounts.get(it) == Some(&AccountForm::Row));
         (
             "(User, Host)",
-            rows.map(|it| format!("({}, {})", literal(&it.user), literal(&it.host)))
+            rows.map(|it| format!("({}, {})", quote_string(&it.user), quote_string(&it.host)))
                 .collect(),
         )
     };
+
     let literals: Vec<String> = columns
         .iter()
         .map(|name| {
@@ -82,7 +89,7 @@ pub fn select_system_rows(
         format!(
             "SELECT CONCAT_WS(', ', {}) FROM {} WHERE {key} IN ({})",
             literals.join(", "),
-            qualify(&job.scope.control, table),
+            quote_qualified_name(&job.scope.control_database, table),
             values.join(", "),
         )
     })

@@ -1,17 +1,20 @@
-//! What a dry run can tell about a backup of which no dump exists yet.
+//! What a dry run can predict about a backup that has not been turned into a dump yet.
 
-use crate::model::backup::Backup;
-use crate::model::dump::inventory::{DumpedDatabase, Inventory, ObjectKey};
+use crate::model::backup::BackupDescription;
+use crate::model::dump::inventory::{DumpInventory, DumpedDatabase, ObjectKey};
 
-use super::scope::Selection;
+use super::scope::RestoreSelection;
 
 /// Stands for the databases of a backup whose description lists none.
-const UNLISTED: &str = "every database of the backup";
+const UNLISTED_DATABASES_PLACEHOLDER: &str = "every database of the backup";
 
-/// The inventory of the dump that would be made: it replaces each of its databases, and is assumed
-/// to have the tables that the user names.
+/// Predicts the inventory of the dump that would be made. It replaces each of its databases, and is
+/// assumed to have the tables that the user names.
 #[must_use]
-pub fn forecast_inventory(backup: &Backup, selection: &Selection) -> Inventory {
+pub fn forecast_inventory(
+    backup: &BackupDescription,
+    selection: &RestoreSelection,
+) -> DumpInventory {
     let mut names: Vec<&str> = backup
         .contents
         .databases
@@ -22,12 +25,12 @@ pub fn forecast_inventory(backup: &Backup, selection: &Selection) -> Inventory {
         names = selection.named_databases();
     }
     if names.is_empty() {
-        names.push(UNLISTED);
+        names.push(UNLISTED_DATABASES_PLACEHOLDER);
     }
 
-    let mut inventory = Inventory {
+    let mut inventory = DumpInventory {
         is_forecast: true,
-        ..Inventory::default()
+        ..DumpInventory::default()
     };
     for name in names {
         let mut database = DumpedDatabase {
@@ -46,5 +49,6 @@ pub fn forecast_inventory(backup: &Backup, selection: &Selection) -> Inventory {
         }
         inventory.databases.insert(name.to_owned(), database);
     }
+
     inventory
 }

@@ -5,105 +5,115 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::backup::Dump;
-use crate::model::dump::inventory::{AccountForm, DumpedObject, Inventory};
+use crate::model::backup::BackupFileInfo;
+use crate::model::dump::inventory::{AccountForm, DumpInventory, DumpedObject};
 use crate::model::dump::meaning::{Account, ObjectKind};
-use crate::model::dump::{Location, ReadOptions};
+use crate::model::dump::{DumpLocation, DumpReadOptions};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::Bytes;
+use crate::model::transfer::ByteSize;
 
-use super::scope::{Scope, Selection};
-use super::survey::Survey;
+use super::scope::{RestoreScope, RestoreSelection};
+use super::survey::ClusterSurvey;
 
-/// The largest `max_allowed_packet`.
-const MAX_PACKET: usize = 1 << 30;
-/// Translated names make a statement longer.
-const PACKET_RESERVE: usize = 64 << 10;
-/// Replicas check this setting again when they apply `CREATE FUNCTION`.
-const TRUST_FUNCTIONS: &str = "log_bin_trust_function_creators";
+/// The largest possible value of `max_allowed_packet`.
+const MAX_PACKET_LIMIT: usize = 1 << 30;
+/// Extra packet size to allow for, because translated names make a statement longer.
+const PACKET_HEADROOM: usize = 64 << 10;
+/// The variable that allows creating functions that are unsafe for the binary log. Replicas check
+/// it again when they apply `CREATE FUNCTION`.
+const TRUST_FUNCTIONS_VARIABLE: &str = "log_bin_trust_function_creators";
 /// The engines whose rows Galera replicates only on request.
 const UNREPLICATED_ENGINES: [&str; 2] = ["myisam", "aria"];
 
+/// The parameters of one logical restore, as stored in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreJob {
-    /// The local dump.
+    /// The path of the local dump.
     pub file: String,
-    pub dump: Dump,
-    pub read_options: ReadOptions,
-    pub scope: Scope,
+    pub dump: BackupFileInfo,
+    pub read_options: DumpReadOptions,
+    pub scope: RestoreScope,
     /// The accounts of the file that the restore creates.
     pub accounts: BTreeSet<Account>,
-    /// Missing accounts or routines are copied from the file's tables of the `mysql` database.
+    /// Whether missing accounts or routines are copied from the dump's tables of the `mysql`
+    /// database.
     pub copies_system_tables: bool,
-    /// The server's timestamps reach to 2106.
+    /// Whether the server's timestamps reach to 2106.
     pub has_extended_timestamps: bool,
-    /// What is changed for the time of the restore.
-    pub settings: Vec<TemporarySetting>,
-    /// `None`: the file is read again, after a resume.
+    /// The global variables that are changed for the duration of the restore.
+    #[serde(rename = "settings")]
+    pub temporary_settings: Vec<TemporarySetting>,
+    /// The contents of the dump. `None` after a resume, when the file must be read again.
     #[serde(skip)]
-    pub inventory: Option<Arc<Inventory>>,
+    pub inventory: Option<Arc<DumpInventory>>,
 }
 
-/// A global variable of one server. The values are SQL.
+/// A global variable that a restore changes temporarily on one server. The values are SQL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TemporarySetting {
     pub ordinal: Ordinal,
     pub name: String,
-    pub before: String,
-    pub during: String,
+    #[serde(rename = "before")]
+    pub original_value: String,
+    #[serde(rename = "during")]
+    pub temporary_value: String,
 }
 
-/// Why a dump is loaded into the databases in use, while clients cannot write.
+/// Why a dump cannot be staged, and must be loaded into the live databases while clients cannot
+/// write.
 #[derive(Debug, thiserror::Error)]
-pub enum NoStaging {
+pub enum StagingObstacle {
     #[error("the statement in {0} may change any database")]
-    Unconfined(Location),
+    UnconfinedStatement(DumpLocation),
     #[error("the file changes the table {0} of the cluster instead of replacing it")]
     ChangesTable(String),
     #[error("the file drops the database {0} for good")]
     DropsDatabase(String),
     #[error("replication filters databases by name")]
-    Filtered,
+    ReplicationFilters,
     #[error("{pod} has {available} free, and a second copy requires about {required}")]
-    NoRoom {
+    InsufficientSpace {
         pod: String,
-        available: Bytes,
-        required: Bytes,
+        available: ByteSize,
+        required: ByteSize,
     },
 }
 
-/// A dump that was read, and the cluster that it is for.
+/// A dump that was scanned, and what is known about the cluster that it is restored into.
 #[derive(Clone, Debug)]
-pub struct Situation {
+pub struct RestoreSituation {
     pub file: String,
-    pub dump: Dump,
-    pub read_options: ReadOptions,
-    pub inventory: Arc<Inventory>,
-    pub survey: Survey,
-    pub selection: Selection,
-    pub scope: Scope,
+    pub dump: BackupFileInfo,
+    pub read_options: DumpReadOptions,
+    pub inventory: Arc<DumpInventory>,
+    pub survey: ClusterSurvey,
+    pub selection: RestoreSelection,
+    pub scope: RestoreScope,
 }
 
 impl RestoreJob {
-    /// `server`: the one that the dump is loaded into.
+    /// Creates the job for loading the dump into the member `server`.
     #[must_use]
-    pub fn new(situation: &Situation, seen: &Snapshot, server: Ordinal) -> Self {
-        let Situation {
+    pub fn new(situation: &RestoreSituation, snapshot: &Snapshot, server: Ordinal) -> Self {
+        let RestoreSituation {
             inventory,
             survey,
             selection,
             scope,
             ..
         } = situation;
+
         let creates_accounts = selection.creates_accounts || !survey.has_tables;
-        let missing = inventory.accounts.iter().filter(|(account, form)| {
+        let missing_accounts = inventory.accounts.iter().filter(|(account, form)| {
             creates_accounts && **form != AccountForm::ForeignRow && !survey.has_account(account)
         });
-        let has_account_rows = missing.clone().any(|(_, form)| *form == AccountForm::Row);
-        let version = seen
+        let has_account_rows = missing_accounts
+            .clone()
+            .any(|(_, form)| *form == AccountForm::Row);
+        let version = snapshot
             .members
             .get(&server)
             .and_then(|member| member.server.known().ok())
@@ -114,94 +124,108 @@ impl RestoreJob {
             dump: situation.dump.clone(),
             read_options: situation.read_options.clone(),
             scope: scope.clone(),
-            accounts: missing.map(|(account, _)| account.clone()).collect(),
+            accounts: missing_accounts
+                .map(|(account, _)| account.clone())
+                .collect(),
             copies_system_tables: has_account_rows || inventory.has_routine_rows,
             has_extended_timestamps: version.is_some_and(|it| (it.major, it.minor) >= (11, 5)),
-            settings: Vec::new(),
+            temporary_settings: Vec::new(),
             inventory: Some(Arc::clone(inventory)),
         };
-        job.settings = job.required_settings(inventory, survey, server);
+        job.temporary_settings = job.required_settings(inventory, survey, server);
+
         job
     }
 
-    /// Whether every server must allow the functions of the file.
+    /// Whether every server must temporarily trust the functions of the dump.
     #[must_use]
-    pub fn trusts_functions(&self) -> bool {
-        self.settings
+    pub fn needs_function_trust(&self) -> bool {
+        self.temporary_settings
             .iter()
-            .any(|setting| setting.name == TRUST_FUNCTIONS)
+            .any(|setting| setting.name == TRUST_FUNCTIONS_VARIABLE)
     }
 
     /// The selected objects of the file, in all databases.
-    fn objects<'a>(&'a self, inventory: &'a Inventory) -> impl Iterator<Item = &'a DumpedObject> {
+    fn selected_objects<'a>(
+        &'a self,
+        inventory: &'a DumpInventory,
+    ) -> impl Iterator<Item = &'a DumpedObject> {
         let databases = self.scope.databases.iter();
-        databases.flat_map(|database| database.selected(inventory).map(|(_, object)| object))
+        databases.flat_map(|database| {
+            database
+                .selected_objects(inventory)
+                .map(|(_, object)| object)
+        })
     }
 
-    /// The size of the statements that fill staged tables.
+    /// Returns the total size of the statements that fill staged tables.
     #[must_use]
-    pub fn staged_bytes(&self, inventory: &Inventory) -> u64 {
+    pub fn staged_bytes(&self, inventory: &DumpInventory) -> u64 {
         let staged = self.scope.databases.iter().flat_map(|database| {
             database
-                .selected(inventory)
-                .filter(|(key, _)| !database.kept.contains(key))
+                .selected_objects(inventory)
+                .filter(|(key, _)| !database.kept_objects.contains(key))
         });
-        staged.map(|(_, object)| object.rows.bytes).sum()
+        staged.map(|(_, object)| object.rows.insert_bytes).sum()
     }
 
     /// Whether the file adds rows to tables that the cluster keeps.
     #[must_use]
-    pub fn appends(&self, inventory: &Inventory) -> bool {
+    pub fn appends_rows(&self, inventory: &DumpInventory) -> bool {
         self.scope
             .databases
             .iter()
-            .any(|it| it.appended(inventory).next().is_some())
+            .any(|it| it.appended_tables(inventory).next().is_some())
     }
 
     fn required_settings(
         &self,
-        inventory: &Inventory,
-        survey: &Survey,
+        inventory: &DumpInventory,
+        survey: &ClusterSurvey,
         server: Ordinal,
     ) -> Vec<TemporarySetting> {
         // An abort creates the replaced functions again.
         let replaces_untrusted = self.scope.databases.iter().any(|database| {
             survey.databases.get(&database.target).is_some_and(|live| {
                 database
-                    .outgoing(inventory, live)
+                    .outgoing_objects(inventory, live)
                     .iter()
-                    .any(|key| live[key].needs_trust)
+                    .any(|key| live[key].needs_function_trust)
             })
         });
-        let needs_trust = replaces_untrusted || self.objects(inventory).any(|it| it.needs_trust);
+        let needs_trust = replaces_untrusted
+            || self
+                .selected_objects(inventory)
+                .any(|it| it.needs_trusted_creators);
         let has_unreplicated_rows = self.copies_system_tables
-            || self.objects(inventory).any(|object| {
+            || self.selected_objects(inventory).any(|object| {
                 // A file may also set the default engine, or fill a table that it does not define.
                 let engine = object.rows.engine.as_deref();
-                object.rows.bytes > 0 && engine.is_none_or(|it| UNREPLICATED_ENGINES.contains(&it))
+                object.rows.insert_bytes > 0
+                    && engine.is_none_or(|it| UNREPLICATED_ENGINES.contains(&it))
             });
 
         let mut required = Vec::new();
-        for (ordinal, settings) in &survey.settings {
-            let mut set = |name: &str, before: String, during: String| {
+        for (ordinal, settings) in &survey.server_settings {
+            let mut require = |name: &str, original_value: String, temporary_value: String| {
                 required.push(TemporarySetting {
                     ordinal: *ordinal,
                     name: name.to_owned(),
-                    before,
-                    during,
+                    original_value,
+                    temporary_value,
                 });
             };
-            if needs_trust && settings.distrusts_functions {
-                set(TRUST_FUNCTIONS, "OFF".to_owned(), "ON".to_owned());
+            if needs_trust && settings.rejects_unsafe_functions {
+                require(TRUST_FUNCTIONS_VARIABLE, "OFF".to_owned(), "ON".to_owned());
             }
             if *ordinal != server {
                 continue;
             }
-            if inventory.largest_statement + PACKET_RESERVE > settings.max_allowed_packet {
-                set(
+            if inventory.largest_statement_bytes + PACKET_HEADROOM > settings.max_allowed_packet {
+                require(
                     "max_allowed_packet",
                     settings.max_allowed_packet.to_string(),
-                    MAX_PACKET.to_string(),
+                    MAX_PACKET_LIMIT.to_string(),
                 );
             }
             if let Some(mode) = settings
@@ -210,68 +234,78 @@ impl RestoreJob {
                 .filter(|_| has_unreplicated_rows)
             {
                 let during = format!("{mode},REPLICATE_MYISAM,REPLICATE_ARIA");
-                set(
+                require(
                     "wsrep_mode",
                     format!("'{mode}'"),
                     format!("'{}'", during.trim_start_matches(',')),
                 );
             }
         }
+
         required
     }
 }
 
-impl Situation {
-    /// Why the file cannot go through staging databases. `None`: it can.
+impl RestoreSituation {
+    /// Returns why the dump cannot go through staging databases, or `None` if it can.
     #[must_use]
-    pub fn obstacle_to_staging(&self, seen: &Snapshot, required: u64) -> Option<NoStaging> {
-        let has_filters = seen
+    pub fn obstacle_to_staging(
+        &self,
+        snapshot: &Snapshot,
+        required_bytes: u64,
+    ) -> Option<StagingObstacle> {
+        let has_filters = snapshot
             .members
             .values()
             .filter_map(|member| member.server.known().ok())
             .flat_map(|server| &server.channels)
             .any(|channel| !channel.filters.is_empty());
         if has_filters || self.survey.filters_binary_log {
-            return Some(NoStaging::Filtered);
+            return Some(StagingObstacle::ReplicationFilters);
         }
 
-        let is_tables_only = self.scope.databases.iter().all(|it| !it.tables.is_empty());
+        let is_tables_only = self
+            .scope
+            .databases
+            .iter()
+            .all(|it| !it.selected_tables.is_empty());
         let unconfined = self
             .inventory
-            .unconfined
+            .first_unconfined_statement
             .clone()
             .filter(|_| !is_tables_only);
         unconfined
-            .map(NoStaging::Unconfined)
-            .or_else(|| self.change_in_place())
-            .or_else(|| lack_of_room(seen, required))
+            .map(StagingObstacle::UnconfinedStatement)
+            .or_else(|| self.find_change_to_live_data())
+            .or_else(|| find_member_without_space(snapshot, required_bytes))
     }
 
-    fn change_in_place(&self) -> Option<NoStaging> {
+    fn find_change_to_live_data(&self) -> Option<StagingObstacle> {
         self.scope.databases.iter().find_map(|database| {
             let dumped = &self.inventory.databases[&database.source];
             if database.is_replaced && dumped.is_dropped && !dumped.is_created {
-                return Some(NoStaging::DropsDatabase(database.target.clone()));
+                return Some(StagingObstacle::DropsDatabase(database.target.clone()));
             }
 
-            // Only new rows in a transaction can be reverted without a copy of their table.
+            // Without a copy of a table, only rows that were added in a transaction can be
+            // reverted.
             let mut tables = database
-                .kept
+                .kept_objects
                 .iter()
                 .filter(|key| key.kind == ObjectKind::Table);
             let changed = tables.find(|key| {
                 let rows = &dumped.objects[key].rows;
                 let is_innodb = self
                     .survey
-                    .object(&database.target, key)
+                    .find_object(&database.target, key)
                     .is_some_and(|it| it.is_innodb);
                 let has_trigger = dumped
                     .objects
                     .values()
-                    .any(|it| it.table.as_ref() == Some(&key.name));
-                rows.is_modified || (rows.bytes > 0 && (!is_innodb || has_trigger))
+                    .any(|it| it.trigger_table.as_ref() == Some(&key.name));
+                rows.is_modified || (rows.insert_bytes > 0 && (!is_innodb || has_trigger))
             })?;
-            Some(NoStaging::ChangesTable(format!(
+            Some(StagingObstacle::ChangesTable(format!(
                 "{}.{}",
                 database.target, changed.name
             )))
@@ -279,20 +313,23 @@ impl Situation {
     }
 }
 
-/// A member whose volume cannot hold the tables twice, and their rows in its logs.
-fn lack_of_room(seen: &Snapshot, table_bytes: u64) -> Option<NoStaging> {
-    seen.expected().find_map(|(ordinal, member)| {
+/// Finds a member whose volume lacks the space for a second copy of the tables, and for their rows
+/// in its binary log.
+fn find_member_without_space(snapshot: &Snapshot, table_bytes: u64) -> Option<StagingObstacle> {
+    snapshot.expected_members().find_map(|(ordinal, member)| {
         let space = &member.files.known().ok()?.space;
         let has_binlog = member
             .server
             .known()
-            .is_ok_and(|server| server.binlog.enabled);
+            .is_ok_and(|server| server.binlog.is_enabled);
         let required = table_bytes * if has_binlog { 2 } else { 1 };
 
-        (space.total > 0 && space.available < required).then(|| NoStaging::NoRoom {
-            pod: seen.pod_name(ordinal),
-            available: Bytes(space.available),
-            required: Bytes(required),
+        (space.total > 0 && space.available < required).then(|| {
+            StagingObstacle::InsufficientSpace {
+                pod: snapshot.pod_name(ordinal),
+                available: ByteSize(space.available),
+                required: ByteSize(required),
+            }
         })
     })
 }

@@ -1,8 +1,9 @@
 //! What a logical restore changes, and the statements that do it.
 //!
 //! The tables of a dump are loaded into staging databases on the cluster. One `RENAME TABLE` then
-//! exchanges them with those in use. Views, routines, triggers and events cannot be renamed to
-//! another database: they are tried in the staging databases, and created again after the swap.
+//! swaps them with the live tables. Views, routines, triggers and events ("programs") cannot be
+//! renamed to another database, so they are tested in the staging databases, and created again
+//! after the swap.
 
 pub mod accounts;
 pub mod forecast;

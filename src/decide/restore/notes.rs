@@ -1,30 +1,33 @@
-//! What the plan of a restore tells about its effect.
+//! The notes in which the plan of a restore describes its effect.
 
 use std::collections::BTreeSet;
 
 use crate::model::dump::inventory::{AccountForm, ObjectKey};
-use crate::model::dump::meaning::{Account, Meaning, ObjectKind};
-use crate::model::dump::tokens::decode;
+use crate::model::dump::meaning::{Account, ObjectKind, StatementMeaning};
+use crate::model::dump::tokens::decode_text;
 
-use super::job::{RestoreJob, Situation};
+use super::job::{RestoreJob, RestoreSituation};
 use super::rewrite::is_server_setting;
 use super::scope::RestoredDatabase;
-use super::survey::LiveDatabase;
+use super::survey::LiveDatabaseObjects;
 
-/// So many names of a list are shown, and so many databases.
-const MAX_LISTED: usize = 12;
+/// How many names of one list are shown, and how many databases are described.
+const MAX_LISTED_NAMES: usize = 12;
 
-impl Situation {
-    /// One sentence for each database, and those about accounts and settings.
+impl RestoreSituation {
+    /// Returns one sentence for each database, followed by those about accounts and settings.
     #[must_use]
-    pub fn notes(&self, job: &RestoreJob) -> Vec<String> {
+    pub fn plan_notes(&self, job: &RestoreJob) -> Vec<String> {
         let databases = &self.scope.databases;
         let mut notes: Vec<String> = databases
             .iter()
-            .take(MAX_LISTED)
-            .map(|it| self.describe(it))
+            .take(MAX_LISTED_NAMES)
+            .map(|it| self.describe_database(it))
             .collect();
-        if let Some(more) = databases.get(MAX_LISTED..).filter(|more| !more.is_empty()) {
+        if let Some(more) = databases
+            .get(MAX_LISTED_NAMES..)
+            .filter(|more| !more.is_empty())
+        {
             let replaced = more.iter().filter(|it| it.is_replaced && it.exists).count();
             notes.push(format!(
                 "Of {} more databases, {replaced} are replaced as a whole.",
@@ -33,32 +36,39 @@ impl Situation {
         }
 
         notes.extend(self.account_notes(job));
-        notes.extend(self.skipped_note());
-        let settings: BTreeSet<&str> = job.settings.iter().map(|it| it.name.as_str()).collect();
-        notes.extend(sentence("Changed for the time of the restore", settings));
+        notes.extend(self.skipped_statements_note());
+        let settings: BTreeSet<&str> = job
+            .temporary_settings
+            .iter()
+            .map(|it| it.name.as_str())
+            .collect();
+        notes.extend(list_sentence(
+            "Changed for the time of the restore",
+            settings,
+        ));
         notes
     }
 
-    /// Whether anything of the cluster is replaced or dropped.
+    /// Whether the restore replaces or drops any object of the cluster.
     #[must_use]
     pub fn replaces_anything(&self) -> bool {
         self.scope
             .databases
             .iter()
-            .any(|database| !self.outgoing(database).is_empty())
+            .any(|database| !self.outgoing_objects(database).is_empty())
     }
 
-    fn outgoing(&self, database: &RestoredDatabase) -> BTreeSet<ObjectKey> {
-        let empty = LiveDatabase::new();
+    fn outgoing_objects(&self, database: &RestoredDatabase) -> BTreeSet<ObjectKey> {
+        let empty = LiveDatabaseObjects::new();
         let live = self
             .survey
             .databases
             .get(&database.target)
             .unwrap_or(&empty);
-        database.outgoing(&self.inventory, live)
+        database.outgoing_objects(&self.inventory, live)
     }
 
-    fn describe(&self, database: &RestoredDatabase) -> String {
+    fn describe_database(&self, database: &RestoredDatabase) -> String {
         let mut subject = database.target.clone();
         if database.source != database.target {
             subject = format!("{subject} ({} in the backup)", database.source);
@@ -69,24 +79,28 @@ impl Situation {
             );
         }
 
-        let incoming = database.incoming(&self.inventory);
-        let outgoing = self.outgoing(database);
+        let incoming = database.incoming_objects(&self.inventory);
+        let outgoing = self.outgoing_objects(database);
         let parts = [
             (
                 "replaces",
-                list(incoming.intersection(&outgoing).map(describe_object)),
+                format_list(incoming.intersection(&outgoing).map(describe_object)),
             ),
             (
                 "drops",
-                list(outgoing.difference(&incoming).map(describe_object)),
+                format_list(outgoing.difference(&incoming).map(describe_object)),
             ),
             (
                 "creates",
-                list(incoming.difference(&outgoing).map(describe_object)),
+                format_list(incoming.difference(&outgoing).map(describe_object)),
             ),
             (
                 "changes",
-                list(database.appended(&self.inventory).map(describe_object)),
+                format_list(
+                    database
+                        .appended_tables(&self.inventory)
+                        .map(describe_object),
+                ),
             ),
         ];
         let parts: Vec<String> = parts
@@ -112,25 +126,28 @@ impl Situation {
         let is_missing = |account: &Account| {
             !self.survey.has_account(account) && !job.accounts.contains(account)
         };
-        let missing = |is_foreign: bool| {
+        let missing_accounts = |is_foreign: bool| {
             let accounts = self.inventory.accounts.iter();
             let accounts = accounts.filter(move |(it, form)| {
                 is_missing(it) && (**form == AccountForm::ForeignRow) == is_foreign
             });
             accounts.map(|(account, _)| account)
         };
+
         let definers: BTreeSet<&Account> = self
             .inventory
             .definitions
             .iter()
             .filter_map(|(statement, _)| match &statement.meaning {
-                Meaning::Create(creation) => {
-                    let database = self.scope.database(statement.database_of(&creation.name))?;
+                StatementMeaning::Create(creation) => {
+                    let database = self
+                        .scope
+                        .find_database(statement.database_of(&creation.name))?;
                     let key = ObjectKey::new(creation.kind, &creation.name.name);
                     creation
                         .definer
                         .as_ref()
-                        .filter(|_| database.replaces(&key, &self.inventory))
+                        .filter(|_| database.replaces_object(&key, &self.inventory))
                 }
                 _ => None,
             })
@@ -139,20 +156,20 @@ impl Situation {
         let is_renamed = self.scope.databases.iter().any(|it| it.source != it.target);
 
         [
-            sentence("Accounts that are created", &job.accounts),
-            sentence(
+            list_sentence("Accounts that are created", &job.accounts),
+            list_sentence(
                 "Missing accounts, which --accounts would create",
-                missing(false),
+                missing_accounts(false),
             ),
-            sentence(
+            list_sentence(
                 "Missing accounts of another server version, to be created by hand",
-                missing(true),
+                missing_accounts(true),
             ),
-            sentence(
+            list_sentence(
                 "Missing definers, without which their views and programs fail",
                 definers.iter().filter(|definer| is_missing(definer)),
             ),
-            sentence(
+            list_sentence(
                 "Definers whose views and programs work only with privileges on the new name",
                 definers
                     .iter()
@@ -164,19 +181,19 @@ impl Situation {
         .collect()
     }
 
-    fn skipped_note(&self) -> Option<String> {
+    fn skipped_statements_note(&self) -> Option<String> {
         let mut skipped = BTreeSet::new();
         for (statement, _) in &self.inventory.definitions {
             match &statement.meaning {
-                Meaning::Administration => {
+                StatementMeaning::Administration => {
                     let words: Vec<_> = statement
                         .tokens()
                         .take(2)
-                        .map(|it| decode(it.bytes))
+                        .map(|it| decode_text(it.bytes))
                         .collect();
                     skipped.insert(words.join(" ").to_uppercase());
                 }
-                Meaning::Set(assignments) => {
+                StatementMeaning::Set(assignments) => {
                     let variables = assignments
                         .iter()
                         .map(|it| &it.variable)
@@ -186,14 +203,15 @@ impl Situation {
                 _ => {}
             }
         }
-        sentence(
+
+        list_sentence(
             "Skipped, because it would change the server or its replication",
             skipped,
         )
     }
 }
 
-/// A table by its name, anything else with its kind.
+/// Names a table by its name alone, and any other object with its kind.
 fn describe_object(key: &ObjectKey) -> String {
     match key.kind {
         ObjectKind::Table => key.name.clone(),
@@ -201,16 +219,20 @@ fn describe_object(key: &ObjectKey) -> String {
     }
 }
 
-fn sentence(beginning: &str, items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
-    Some(format!("{beginning}: {}.", list(items)?))
+fn list_sentence(
+    beginning: &str,
+    items: impl IntoIterator<Item = impl ToString>,
+) -> Option<String> {
+    Some(format!("{beginning}: {}.", format_list(items)?))
 }
 
-/// `None`: there are no items. Their names are from a file, and must not drive a terminal.
-fn list(items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
+/// Joins `items` with commas, or returns `None` if there are none. Control characters are replaced,
+/// because the names come from a file and must not affect the terminal.
+fn format_list(items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
     let mut items = items.into_iter();
     let shown: Vec<String> = items
         .by_ref()
-        .take(MAX_LISTED)
+        .take(MAX_LISTED_NAMES)
         .map(|item| item.to_string())
         .collect();
     let shown = shown.join(", ").replace(char::is_control, "?");

@@ -2,89 +2,100 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::dump::inventory::{Inventory, ObjectKey};
-use crate::model::dump::meaning::{Creation, Meaning, ObjectKind};
+use crate::model::dump::inventory::{DumpInventory, ObjectKey};
+use crate::model::dump::meaning::{CreateStatement, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{Sql, Statement, qualify, quote_name};
+use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, quote_qualified_name};
 
-use super::rewrite::{Names, Rewrite, in_utf8, use_database};
-use super::scope::{RestoredDatabase, Scope};
-use super::script::SESSION_SETUP;
-use super::survey::Survey;
+use super::rewrite::{DatabaseNameMap, StatementRewrite, use_database, with_utf8_charset};
+use super::scope::{RestoreScope, RestoredDatabase};
+use super::script::LOAD_SESSION_SETUP_SQL;
+use super::survey::ClusterSurvey;
 
-pub use super::rewrite::Side;
+pub use super::rewrite::RestoreSide;
 
 /// The settings of a session that a server stores with a program.
-const CONTEXT: [&str; 4] = [
+const PROGRAM_SESSION_SETTINGS: [&str; 4] = [
     "sql_mode",
     "time_zone",
     "character_set_client",
     "collation_connection",
 ];
 
-/// Two parts for the same session. The swap lies between them, and is kept short by the first.
+/// The statements that create the programs of a dump, all for one session. The swap runs after
+/// `preparation`, which does as much as possible beforehand to keep the swap short.
 pub struct ProgramScript {
-    /// Replays the settings of the file, and notes those of each program in user variables.
-    pub preparation: Vec<Sql>,
-    pub triggers: Vec<Sql>,
-    pub others: Vec<Sql>,
+    /// Replays the settings of the dump, and saves those of each program in user variables.
+    pub preparation: Vec<OutgoingStatement>,
+    pub triggers: Vec<OutgoingStatement>,
+    pub other_programs: Vec<OutgoingStatement>,
 }
 
-/// The last definition of a program in the file.
-struct Program<'a> {
-    statement: &'a Statement,
-    creation: &'a Creation,
+/// The last definition of a view, routine, trigger or event in the dump.
+struct DumpedProgram<'a> {
+    statement: &'a DumpStatement,
+    creation: &'a CreateStatement,
     database: &'a RestoredDatabase,
-    /// Names its user variables.
-    number: usize,
-    /// The last `ALTER DATABASE` before it: a routine keeps the collation that its database had.
-    database_options: Option<&'a Statement>,
+    /// The position of the definition in the dump, which makes the names of its user variables
+    /// unique.
+    position: usize,
+    /// The last `ALTER DATABASE` before the definition. A routine keeps the collation that its
+    /// database had at that time.
+    database_options: Option<&'a DumpStatement>,
 }
 
 impl ProgramScript {
-    /// `survey`: what exists outside of the staging databases.
+    /// Builds the script for one side. `survey` has the objects that exist outside of the staging
+    /// databases.
     #[must_use]
-    pub fn new(scope: &Scope, inventory: &Inventory, survey: &Survey, side: Side) -> Self {
-        let names = Names {
+    pub fn new(
+        scope: &RestoreScope,
+        inventory: &DumpInventory,
+        survey: &ClusterSurvey,
+        side: RestoreSide,
+    ) -> Self {
+        let names = DatabaseNameMap {
             scope,
             inventory,
             side,
         };
-        let mut preparation = vec![Sql::from(SESSION_SETUP.to_owned())];
+        let mut preparation = vec![OutgoingStatement::from(LOAD_SESSION_SETUP_SQL.to_owned())];
         let mut programs = BTreeMap::new();
-        let mut options: BTreeMap<&str, &Statement> = BTreeMap::new();
+        let mut options: BTreeMap<&str, &DumpStatement> = BTreeMap::new();
 
-        for (number, (statement, _)) in inventory.definitions.iter().enumerate() {
+        for (position, (statement, _)) in inventory.definitions.iter().enumerate() {
             match &statement.meaning {
-                Meaning::Set(assignments) if !statement.tokens().any(|it| it.is("SELECT")) => {
-                    let fixed = ["autocommit", "lock_wait_timeout"];
+                StatementMeaning::Set(assignments)
+                    if !statement.tokens().any(|it| it.is("SELECT")) =>
+                {
+                    let fixed_settings = ["autocommit", "lock_wait_timeout"];
                     preparation.push(
-                        Rewrite::of(statement)
-                            .session_only(assignments, &fixed)
+                        StatementRewrite::new(statement)
+                            .neutralise_server_settings(assignments, &fixed_settings)
                             .finish(),
                     );
                 }
-                Meaning::AlterDatabase { name, .. } => {
+                StatementMeaning::AlterDatabase { name, .. } => {
                     options.insert(name.as_deref().unwrap_or(&statement.database), statement);
                 }
-                Meaning::Create(creation) if creation.kind != ObjectKind::Table => {
+                StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => {
                     let source = statement.database_of(&creation.name);
                     let key = ObjectKey::new(creation.kind, &creation.name.name);
                     let is_created = inventory
                         .object(source, &key)
                         .is_some_and(|it| it.is_created);
                     let database = scope
-                        .database(source)
-                        .filter(|it| it.replaces(&key, inventory));
+                        .find_database(source)
+                        .filter(|it| it.replaces_object(&key, inventory));
                     if let Some(database) = database.filter(|_| is_created) {
-                        let program = Program {
+                        let program = DumpedProgram {
                             statement,
                             creation,
                             database,
-                            number,
+                            position,
                             database_options: options.get(source).copied(),
                         };
-                        preparation.push(program.save_context());
+                        preparation.push(program.save_settings_statement());
                         programs.insert((source, key), program);
                     }
                 }
@@ -96,97 +107,117 @@ impl ProgramScript {
         if programs.is_empty() {
             preparation.truncate(1);
         }
-        let mut programs = in_creation_order(programs.into_values().collect());
-        if side == Side::Staging {
+        let mut programs = sort_for_creation(programs.into_values().collect());
+        if side == RestoreSide::Staging {
             programs = without_outside_dependencies(programs, inventory, survey);
         }
 
-        let (triggers, others): (Vec<_>, Vec<_>) = programs
+        let (triggers, other_programs): (Vec<_>, Vec<_>) = programs
             .iter()
             .partition(|program| program.creation.kind == ObjectKind::Trigger);
-        let create = |programs: Vec<&Program<'_>>| {
+        let creation_script = |programs: Vec<&DumpedProgram<'_>>| {
             let scripts = programs.into_iter().map(|program| {
-                program.create(
+                program.create_statements(
                     names,
                     options.get(program.database.source.as_str()).copied(),
                 )
             });
             scripts.flatten().collect()
         };
+
         Self {
             preparation,
-            triggers: create(triggers),
-            others: create(others),
+            triggers: creation_script(triggers),
+            other_programs: creation_script(other_programs),
         }
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.triggers.is_empty() && self.others.is_empty()
+        self.triggers.is_empty() && self.other_programs.is_empty()
     }
 }
 
-impl Program<'_> {
-    fn variable(&self, setting: &str) -> String {
-        format!("@kubectl_mariadb_{}_{setting}", self.number)
+impl DumpedProgram<'_> {
+    fn user_variable(&self, setting: &str) -> String {
+        format!("@kubectl_mariadb_{}_{setting}", self.position)
     }
 
-    fn save_context(&self) -> Sql {
-        let assignments =
-            CONTEXT.map(|setting| format!("{} = @@{setting}", self.variable(setting)));
+    fn save_settings_statement(&self) -> OutgoingStatement {
+        let assignments = PROGRAM_SESSION_SETTINGS
+            .map(|setting| format!("{} = @@{setting}", self.user_variable(setting)));
         format!("SET {}", assignments.join(", ")).into()
     }
 
-    /// `final_options`: the last `ALTER DATABASE` of its database in the file.
-    fn create(&self, names: Names<'_>, final_options: Option<&Statement>) -> Vec<Sql> {
+    /// Returns the statements that create the program. `final_options` is the last `ALTER DATABASE`
+    /// of its database in the dump.
+    fn create_statements(
+        &self,
+        names: DatabaseNameMap<'_>,
+        final_options: Option<&DumpStatement>,
+    ) -> Vec<OutgoingStatement> {
         let Self {
             statement,
             creation,
             ..
         } = self;
-        let Some(database) = names.current(&self.database.source) else {
+        let Some(database) = names.map_database(&self.database.source) else {
             return Vec::new();
         };
+
         let own_options = self.database_options.filter(|own| {
-            self.database.tables.is_empty()
+            self.database.selected_tables.is_empty()
                 && final_options.is_some_and(|last| last.text != own.text)
         });
-        let alter = |options: &Statement| match &options.meaning {
-            Meaning::AlterDatabase { span, .. } => {
+        let alter = |options: &DumpStatement| match &options.meaning {
+            StatementMeaning::AlterDatabase { name_span, .. } => {
                 let name = format!("{} ", quote_name(&database));
-                Some(Rewrite::of(options).replace(span.clone(), name).finish())
+                Some(
+                    StatementRewrite::new(options)
+                        .replace(name_span.clone(), name)
+                        .finish(),
+                )
             }
             _ => None,
         };
 
-        let context = CONTEXT.map(|setting| format!("{setting} = {}", self.variable(setting)));
-        let mut script = vec![Sql::from(format!("SET {}", context.join(", ")))];
+        let context = PROGRAM_SESSION_SETTINGS
+            .map(|setting| format!("{setting} = {}", self.user_variable(setting)));
+        let mut script = vec![OutgoingStatement::from(format!(
+            "SET {}",
+            context.join(", ")
+        ))];
         script.extend(use_database(
             &names
-                .current(&statement.database)
+                .map_database(&statement.database)
                 .unwrap_or(database.clone()),
         ));
-        script.extend(own_options.and_then(alter));
+        if let Some(alteration) = own_options.and_then(alter) {
+            script.push(alteration);
+        }
 
-        let mut rewrite = Rewrite::of(statement).names(names);
-        if names.side == Side::Staging {
-            rewrite = rewrite.without_definer(creation);
+        let mut rewrite = StatementRewrite::new(statement).translate_names(names);
+        if names.side == RestoreSide::Staging {
+            rewrite = rewrite.remove_definer(creation);
         }
         rewrite = match creation.kind {
-            // The server would store `OR REPLACE` as a part of it.
+            // The server would store `OR REPLACE` as a part of the trigger's definition.
             ObjectKind::Trigger => {
-                let name = qualify(&database, &creation.name.name);
-                script.extend(in_utf8(format!("DROP TRIGGER IF EXISTS {name}")));
+                let name = quote_qualified_name(&database, &creation.name.name);
+                script.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
                 rewrite
             }
-            ObjectKind::Event if names.side == Side::Staging => {
-                rewrite.disabled_event(creation).or_replace(creation)
+            ObjectKind::Event if names.side == RestoreSide::Staging => {
+                rewrite.disable_event(creation).add_or_replace(creation)
             }
             // Unlike DROP and CREATE, this keeps the grants of a routine.
-            _ => rewrite.or_replace(creation),
+            _ => rewrite.add_or_replace(creation),
         };
         script.push(rewrite.finish());
-        script.extend(own_options.and(final_options).and_then(alter));
+        if let Some(alteration) = own_options.and(final_options).and_then(alter) {
+            script.push(alteration);
+        }
+
         script
     }
 
@@ -195,7 +226,7 @@ impl Program<'_> {
     }
 }
 
-/// Every identifier of a definition, in lower case.
+/// Returns every identifier of a definition, in lower case.
 pub(super) fn mentioned_names(tokens: Tokens<'_>) -> BTreeSet<String> {
     tokens
         .filter(|token| token.is_identifier())
@@ -203,24 +234,26 @@ pub(super) fn mentioned_names(tokens: Tokens<'_>) -> BTreeSet<String> {
         .collect()
 }
 
-/// Routines, then views, then triggers and events; each kind in the order of the file.
-fn in_creation_order(mut programs: Vec<Program<'_>>) -> Vec<Program<'_>> {
-    programs.sort_by_key(|program| (program.creation.kind, program.number));
-    sort_views(programs, |program| {
+/// Sorts programs for creation: routines, then views, then triggers and events; each kind in the
+/// order of the dump.
+fn sort_for_creation(mut programs: Vec<DumpedProgram<'_>>) -> Vec<DumpedProgram<'_>> {
+    programs.sort_by_key(|program| (program.creation.kind, program.position));
+    sort_views_by_dependency(programs, |program| {
         (program.creation.kind == ObjectKind::View)
             .then(|| ViewReferences::new(&program.creation.name.name, program.statement.tokens()))
     })
 }
 
-/// The name of a view, and the names that may be those of its sources.
+/// The name of a view, and the names of the tables and views that it may read.
 pub(super) struct ViewReferences {
     name: String,
     sources: BTreeSet<String>,
 }
 
 impl ViewReferences {
-    /// A source follows `FROM`, `JOIN`, a comma or a parenthesis, and perhaps its database. A column
-    /// with the name of another view rarely does, and always has a table before it in a dump.
+    /// Finds the sources of a view. A source follows `FROM`, `JOIN`, a comma or a parenthesis,
+    /// perhaps with its database. A column with the name of another view rarely does, and in a dump
+    /// it is always qualified with its table.
     pub(super) fn new(name: &str, mut tokens: Tokens<'_>) -> Self {
         let mut sources = BTreeSet::new();
         tokens.skip_past(&["FROM"]);
@@ -238,6 +271,7 @@ impl ViewReferences {
                 break;
             }
         }
+
         Self {
             name: name.to_lowercase(),
             sources,
@@ -245,8 +279,8 @@ impl ViewReferences {
     }
 }
 
-/// Moves each view behind the views that it reads. `references` is `None` for other programs.
-pub(super) fn sort_views<T>(
+/// Moves each view after the views that it reads. `references` returns `None` for other programs.
+pub(super) fn sort_views_by_dependency<T>(
     programs: Vec<T>,
     references: impl Fn(&T) -> Option<ViewReferences>,
 ) -> Vec<T> {
@@ -283,14 +317,14 @@ pub(super) fn sort_views<T>(
         .collect()
 }
 
-/// Leaves out what cannot be tried in a staging database, because it needs an object that the
-/// cluster has and the file does not.
+/// Removes the programs that cannot be tested in a staging database, because they need an object
+/// that the cluster has and the dump does not.
 fn without_outside_dependencies<'a>(
-    programs: Vec<Program<'a>>,
-    inventory: &Inventory,
-    survey: &Survey,
-) -> Vec<Program<'a>> {
-    let mut outside: BTreeSet<String> = BTreeSet::new();
+    programs: Vec<DumpedProgram<'a>>,
+    inventory: &DumpInventory,
+    survey: &ClusterSurvey,
+) -> Vec<DumpedProgram<'a>> {
+    let mut outside_names: BTreeSet<String> = BTreeSet::new();
     let databases: BTreeMap<&str, &RestoredDatabase> = programs
         .iter()
         .map(|it| (it.database.target.as_str(), it.database))
@@ -300,23 +334,23 @@ fn without_outside_dependencies<'a>(
         .filter(|database| !database.is_replaced)
     {
         let live = survey.databases.get(&database.target).into_iter().flatten();
-        let staying = live.filter(|(key, _)| !database.replaces(key, inventory));
-        outside.extend(staying.map(|(key, _)| key.name.to_lowercase()));
+        let staying = live.filter(|(key, _)| !database.replaces_object(key, inventory));
+        outside_names.extend(staying.map(|(key, _)| key.name.to_lowercase()));
     }
 
-    let mut can_be_tried = |program: &Program<'_>| match &program.creation.table {
+    let mut can_be_tested = |program: &DumpedProgram<'_>| match &program.creation.trigger_table {
         Some(table) => program
             .database
-            .replaces(&ObjectKey::table(&table.name), inventory),
+            .replaces_object(&ObjectKey::table(&table.name), inventory),
         None if program.creation.kind != ObjectKind::View => true,
-        None if program.mentioned_names().is_disjoint(&outside) => true,
+        None if program.mentioned_names().is_disjoint(&outside_names) => true,
         None => {
-            outside.insert(program.creation.name.name.to_lowercase());
+            outside_names.insert(program.creation.name.name.to_lowercase());
             false
         }
     };
     programs
         .into_iter()
-        .filter(|program| can_be_tried(program))
+        .filter(|program| can_be_tested(program))
         .collect()
 }

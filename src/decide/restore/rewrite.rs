@@ -1,15 +1,18 @@
-//! Changes names and keywords of a statement. Texts and numbers stay as they are.
+//! Rewrites names and keywords in a statement. String and number literals are never changed.
 
 use std::ops::Range;
 
-use crate::model::dump::inventory::{Inventory, ObjectKey};
-use crate::model::dump::meaning::{Assignment, Creation, ObjectKind, ObjectName, Variable};
+use crate::model::dump::inventory::{DumpInventory, ObjectKey};
+use crate::model::dump::meaning::{
+    AssignedVariable, Assignment, CreateStatement, ObjectKind, ObjectName,
+};
 use crate::model::dump::tokens::Token;
-use crate::model::dump::{Sql, Statement, quote_name};
+use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name};
 
-use super::scope::Scope;
+use super::scope::RestoreScope;
 
-/// Settings that would keep the data from other servers, or that belong to another topology.
+/// Session settings that would keep the data from reaching other servers, or that belong to another
+/// topology.
 const REPLICATION_SETTINGS: [&str; 9] = [
     "sql_log_bin",
     "wsrep_on",
@@ -22,34 +25,36 @@ const REPLICATION_SETTINGS: [&str; 9] = [
     "pseudo_slave_mode",
 ];
 
-/// Where the objects of the file are created.
+/// Whether the objects of a dump are created in the staging databases or in the live ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
+pub enum RestoreSide {
     Staging,
     Live,
 }
 
 /// Translates the names of the file's databases to those on the cluster.
 #[derive(Clone, Copy)]
-pub(super) struct Names<'a> {
-    pub scope: &'a Scope,
-    pub inventory: &'a Inventory,
-    pub side: Side,
+pub(super) struct DatabaseNameMap<'a> {
+    pub scope: &'a RestoreScope,
+    pub inventory: &'a DumpInventory,
+    pub side: RestoreSide,
 }
 
-impl Names<'_> {
-    /// The database in which unqualified names of `source` are found. `None`: it is not restored.
-    pub(super) fn current(&self, source: &str) -> Option<String> {
-        let database = self.scope.database(source)?;
+impl DatabaseNameMap<'_> {
+    /// Returns the database on the cluster in which unqualified names of the dump's database
+    /// `source` resolve, or `None` if that is not restored.
+    pub(super) fn map_database(&self, source: &str) -> Option<String> {
+        let database = self.scope.find_database(source)?;
         Some(match self.side {
-            Side::Staging => self.scope.staging(database),
-            Side::Live => database.target.clone(),
+            RestoreSide::Staging => self.scope.staging_database(database),
+            RestoreSide::Live => database.target.clone(),
         })
     }
 
-    /// The database of the object `source`.`name`, if that is restored.
-    fn of_object(&self, source: &str, name: &str) -> Option<String> {
-        const KINDS: [ObjectKind; 6] = [
+    /// Returns the database on the cluster for the object `source`.`name`, if that object is
+    /// restored.
+    fn map_object_database(&self, source: &str, name: &str) -> Option<String> {
+        const ALL_OBJECT_KINDS: [ObjectKind; 6] = [
             ObjectKind::Table,
             ObjectKind::View,
             ObjectKind::Function,
@@ -57,28 +62,30 @@ impl Names<'_> {
             ObjectKind::Trigger,
             ObjectKind::Event,
         ];
-        let database = self.scope.database(source)?;
-        let mut keys = KINDS.into_iter().map(|kind| ObjectKey::new(kind, name));
+        let database = self.scope.find_database(source)?;
+        let mut keys = ALL_OBJECT_KINDS
+            .into_iter()
+            .map(|kind| ObjectKey::new(kind, name));
 
         if keys
             .clone()
-            .any(|key| database.replaces(&key, self.inventory))
+            .any(|key| database.replaces_object(&key, self.inventory))
         {
-            return self.current(source);
+            return self.map_database(source);
         }
-        keys.any(|key| database.kept.contains(&key))
+        keys.any(|key| database.kept_objects.contains(&key))
             .then(|| database.target.clone())
     }
 }
 
-/// A statement, and the replacements of parts of it.
-pub(super) struct Rewrite<'a> {
-    statement: &'a Statement,
+/// A statement, with pending replacements of parts of its text.
+pub(super) struct StatementRewrite<'a> {
+    statement: &'a DumpStatement,
     edits: Vec<(Range<usize>, String)>,
 }
 
-impl<'a> Rewrite<'a> {
-    pub(super) const fn of(statement: &'a Statement) -> Self {
+impl<'a> StatementRewrite<'a> {
+    pub(super) const fn new(statement: &'a DumpStatement) -> Self {
         Self {
             statement,
             edits: Vec::new(),
@@ -90,19 +97,20 @@ impl<'a> Rewrite<'a> {
         self
     }
 
-    /// Translates every `database.object`.
-    pub(super) fn names(self, names: Names<'_>) -> Self {
+    /// Translates the database in every `database.object`.
+    pub(super) fn translate_names(self, names: DatabaseNameMap<'_>) -> Self {
         let end = self.statement.text.len();
-        self.names_before(end, names)
+        self.translate_names_before(end, names)
     }
 
-    /// Translates those that end before this offset.
-    pub(super) fn names_before(mut self, end: usize, names: Names<'_>) -> Self {
+    /// Translates the database in every `database.object` that ends before the offset `end`.
+    pub(super) fn translate_names_before(mut self, end: usize, names: DatabaseNameMap<'_>) -> Self {
         let tokens: Vec<Token<'_>> = self
             .statement
             .tokens()
             .take_while(|it| it.end() <= end)
             .collect();
+
         for (index, window) in tokens.windows(3).enumerate() {
             let [database, dot, object] = window else {
                 continue;
@@ -112,19 +120,26 @@ impl<'a> Rewrite<'a> {
                 continue;
             }
 
-            let source = self.statement.fold(&database.unquoted());
-            let translated = names.of_object(&source, &self.statement.fold(&object.unquoted()));
+            let source = self.statement.normalize_name(&database.unquoted());
+            let translated = names
+                .map_object_database(&source, &self.statement.normalize_name(&object.unquoted()));
             if let Some(name) = translated.filter(|name| *name != source) {
                 self.edits.push((database.span(), quote_name(&name)));
             }
         }
+
         self
     }
 
-    /// Lets a staged table refer to a parent table or a sequence that stays where it is.
-    pub(super) fn outside_references(mut self, table: &ObjectName, names: Names<'_>) -> Self {
+    /// Qualifies references to parent tables and sequences that are not staged, so that a staged
+    /// table still finds them.
+    pub(super) fn qualify_outside_references(
+        mut self,
+        table: &ObjectName,
+        names: DatabaseNameMap<'_>,
+    ) -> Self {
         let source = self.statement.database_of(table);
-        let Some(database) = names.scope.database(source) else {
+        let Some(database) = names.scope.find_database(source) else {
             return self;
         };
 
@@ -144,18 +159,19 @@ impl<'a> Rewrite<'a> {
             else {
                 continue;
             };
-            let key = ObjectKey::table(&self.statement.fold(&other.name));
-            if !database.replaces(&key, names.inventory) {
+            let key = ObjectKey::table(&self.statement.normalize_name(&other.name));
+            if !database.replaces_object(&key, names.inventory) {
                 let start = other.span.start;
                 self.edits
                     .push((start..start, format!("{}.", quote_name(&database.target))));
             }
         }
+
         self
     }
 
     /// Makes a `CREATE` replace an object of the same name.
-    pub(super) fn or_replace(mut self, creation: &Creation) -> Self {
+    pub(super) fn add_or_replace(mut self, creation: &CreateStatement) -> Self {
         let head = self
             .statement
             .tokens()
@@ -168,11 +184,12 @@ impl<'a> Rewrite<'a> {
                 self.edits.push((token.span(), String::new()));
             }
         }
+
         self
     }
 
-    /// The definer has no privileges on a staging database.
-    pub(super) fn without_definer(self, creation: &Creation) -> Self {
+    /// Removes the DEFINER clause, because the definer has no privileges on a staging database.
+    pub(super) fn remove_definer(self, creation: &CreateStatement) -> Self {
         match &creation.definer {
             Some((_, span)) => self.replace(span.clone(), ""),
             None => self,
@@ -180,7 +197,7 @@ impl<'a> Rewrite<'a> {
     }
 
     /// Keeps the event that the statement creates from running.
-    pub(super) fn disabled_event(self, creation: &Creation) -> Self {
+    pub(super) fn disable_event(self, creation: &CreateStatement) -> Self {
         let mut tokens = self.statement.tokens();
         tokens.find(|token| token.end() == creation.name.span.end);
         match tokens.skip_past(&["ENABLE", "DISABLE", "COMMENT", "DO"]) {
@@ -190,10 +207,15 @@ impl<'a> Rewrite<'a> {
         }
     }
 
-    /// Neutralises the assignments of global and replication settings, and of `also`.
-    pub(super) fn session_only(mut self, assignments: &[Assignment], also: &[&str]) -> Self {
+    /// Neutralises the assignments to global and replication settings, and to the session variables
+    /// in `extra_variables`.
+    pub(super) fn neutralise_server_settings(
+        mut self,
+        assignments: &[Assignment],
+        extra_variables: &[&str],
+    ) -> Self {
         for assignment in assignments {
-            let is_listed = matches!(&assignment.variable, Variable::Session(name) if also.contains(&name.as_str()));
+            let is_listed = matches!(&assignment.variable, AssignedVariable::Session(name) if extra_variables.contains(&name.as_str()));
             if is_listed || is_server_setting(&assignment.variable) {
                 self.edits
                     .push((assignment.span.clone(), "@skipped = 0".to_owned()));
@@ -202,22 +224,22 @@ impl<'a> Rewrite<'a> {
         self
     }
 
-    pub(super) fn finish(mut self) -> Sql {
+    pub(super) fn finish(mut self) -> OutgoingStatement {
         let original = &self.statement.text;
         let mut text = Vec::with_capacity(original.len());
-        let mut copied = 0;
+        let mut copied_up_to = 0;
 
         self.edits.sort_by_key(|(span, _)| (span.start, span.end));
         for (span, replacement) in self.edits {
-            if span.start >= copied {
-                text.extend(&original[copied..span.start]);
+            if span.start >= copied_up_to {
+                text.extend(&original[copied_up_to..span.start]);
                 text.extend(replacement.bytes());
-                copied = span.end;
+                copied_up_to = span.end;
             }
         }
-        text.extend(&original[copied..]);
+        text.extend(&original[copied_up_to..]);
 
-        Sql {
+        OutgoingStatement {
             text,
             location: Some(self.statement.location.clone()),
         }
@@ -225,30 +247,32 @@ impl<'a> Rewrite<'a> {
 }
 
 /// Whether an assignment would change more than how this session loads data.
-pub(super) fn is_server_setting(variable: &Variable) -> bool {
+pub(super) fn is_server_setting(variable: &AssignedVariable) -> bool {
     match variable {
-        Variable::Global(_) => true,
-        Variable::Session(name) => REPLICATION_SETTINGS.contains(&name.as_str()),
-        Variable::User(_) => false,
+        AssignedVariable::Global(_) => true,
+        AssignedVariable::Session(name) => REPLICATION_SETTINGS.contains(&name.as_str()),
+        AssignedVariable::User(_) => false,
     }
 }
 
-/// A statement of our own with names in UTF-8, in a session that has the file's character set.
-pub(super) fn in_utf8(statement: String) -> Vec<Sql> {
+/// Wraps a generated statement so that its names are read as UTF-8, although the session has the
+/// dump's character set.
+pub(super) fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
     if statement.is_ascii() {
         return vec![statement.into()];
     }
+
     [
         "SET @kubectl_mariadb_charset = @@character_set_client, character_set_client = utf8mb4"
             .to_owned(),
         statement,
         "SET character_set_client = @kubectl_mariadb_charset".to_owned(),
     ]
-    .map(Sql::from)
+    .map(OutgoingStatement::from)
     .into()
 }
 
-/// `USE database`.
-pub(super) fn use_database(database: &str) -> Vec<Sql> {
-    in_utf8(format!("USE {}", quote_name(database)))
+/// Returns the statements for `USE database`.
+pub(super) fn use_database(database: &str) -> Vec<OutgoingStatement> {
+    with_utf8_charset(format!("USE {}", quote_name(database)))
 }

@@ -2,43 +2,45 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::dump::meaning::Meaning;
-use crate::model::dump::{Statement, quote_name};
+use crate::model::dump::meaning::StatementMeaning;
+use crate::model::dump::{DumpStatement, quote_name};
 
-use super::scope::Scope;
-use super::swap::{SwapRecord, recreate_programs, with_quoted_target_names};
+use super::scope::RestoreScope;
+use super::swap::{SwapRecord, recreate_program_scripts, with_quoted_target_names};
 
-pub const HEADER: &[u8] = b"-- MariaDB dump of tables that kubectl mariadb has taken out of use\n";
-const TRAILER: &[u8] = b"-- Dump completed\n";
+pub const SAVED_DUMP_HEADER: &[u8] =
+    b"-- MariaDB dump of tables that kubectl mariadb has taken out of use\n";
+const SAVED_DUMP_TRAILER: &[u8] = b"-- Dump completed\n";
 const PROGRAM_DELIMITER: &str = "$$end$$";
 
-/// The databases of a saved file.
-pub struct SavedDump {
-    scope: Scope,
+/// Translates a dump of scratch databases so that it restores their tables under the real names.
+pub struct SavedDumpTranslator {
+    scope: RestoreScope,
     records: Vec<SwapRecord>,
-    /// A dump may return to a database.
-    opened: BTreeSet<String>,
+    /// The databases that were already created in the output. A dump may switch back to a database.
+    opened_databases: BTreeSet<String>,
 }
 
-impl SavedDump {
-    /// `records`: with the programs, and `is_replaced` if the file is to replace the whole database.
+impl SavedDumpTranslator {
+    /// `records` provide the programs. Their `is_replaced` says whether the file should replace the
+    /// whole database.
     #[must_use]
-    pub const fn new(scope: Scope, records: Vec<SwapRecord>) -> Self {
+    pub const fn new(scope: RestoreScope, records: Vec<SwapRecord>) -> Self {
         Self {
             scope,
             records,
-            opened: BTreeSet::new(),
+            opened_databases: BTreeSet::new(),
         }
     }
 
-    /// The text for one statement of the dump of the scratch databases.
-    pub fn translate(&mut self, statement: Statement) -> Vec<u8> {
+    /// Returns the output text for one statement of the dump of the scratch databases.
+    pub fn translate(&mut self, statement: DumpStatement) -> Vec<u8> {
         let mut text = match &statement.meaning {
-            Meaning::Use(scratch) => return self.open_database(scratch).into_bytes(),
-            Meaning::CreateDatabase { .. }
-            | Meaning::DropDatabase(_)
-            | Meaning::Accounts { .. } => return Vec::new(),
-            Meaning::Rows { .. } => statement.text,
+            StatementMeaning::Use(scratch) => return self.open_database(scratch).into_bytes(),
+            StatementMeaning::CreateDatabase { .. }
+            | StatementMeaning::DropDatabase(_)
+            | StatementMeaning::ChangeAccounts { .. } => return Vec::new(),
+            StatementMeaning::ChangeRows { .. } => statement.text,
             _ => with_quoted_target_names(&self.scope, &statement.text),
         };
         text.extend(b";\n");
@@ -53,51 +55,53 @@ impl SavedDump {
             .find(|record| record.database.target == target);
         let name = quote_name(&target);
 
-        if !self.opened.insert(target) {
+        if !self.opened_databases.insert(target) {
             return format!("USE {name};\n");
         }
 
-        let drop = match record {
+        let drop_statement = match record {
             Some(record) if record.database.is_replaced => {
                 format!("DROP DATABASE IF EXISTS {name};\n")
             }
             _ => String::new(),
         };
         let options = record
-            .and_then(|record| record.options.as_deref())
+            .and_then(|record| record.previous_options.as_deref())
             .unwrap_or("");
-        format!("\n{drop}CREATE DATABASE IF NOT EXISTS {name} {options};\nUSE {name};\n")
+        format!("\n{drop_statement}CREATE DATABASE IF NOT EXISTS {name} {options};\nUSE {name};\n")
     }
 
-    /// The programs, and the last line.
+    /// Returns the end of the file: the programs, and the closing line.
     #[must_use]
-    pub fn ending(&self) -> Vec<u8> {
+    pub fn epilogue(&self) -> Vec<u8> {
         let mut text =
             format!("\nSET NAMES utf8mb4;\nDELIMITER {PROGRAM_DELIMITER}\n").into_bytes();
+
         let programs = || {
             self.records
                 .iter()
-                .flat_map(|record| record.programs.iter().map(move |it| (record, it)))
+                .flat_map(|record| record.outgoing_programs.iter().map(move |it| (record, it)))
         };
-        let is_whole = |database: &str, key: &_| {
+        let is_readable = |database: &str, key: &_| {
             !programs().any(|(record, it)| {
-                it.is_broken && record.database.target == database && it.key == *key
+                it.is_broken_view && record.database.target == database && it.key == *key
             })
         };
-        for sql in recreate_programs(&self.records, is_whole).concat() {
+        for sql in recreate_program_scripts(&self.records, is_readable).concat() {
             text.extend(sql.text);
             text.extend(format!("\n{PROGRAM_DELIMITER}\n").bytes());
         }
         text.extend(b"DELIMITER ;\n");
 
-        for (record, view) in programs().filter(|(_, program)| program.is_broken) {
+        for (record, view) in programs().filter(|(_, program)| program.is_broken_view) {
             let comment = format!(
                 "a view of {} that could not be read: {}",
                 record.database.target, view.definition
             );
             text.extend(format!("-- {}\n", comment.replace(['\n', '\r'], " ")).bytes());
         }
-        text.extend(TRAILER);
+
+        text.extend(SAVED_DUMP_TRAILER);
         text
     }
 }

@@ -4,31 +4,32 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::backup::{SCRATCH_PREFIX, listed};
-use crate::model::dump::inventory::{DumpedObject, Inventory, ObjectKey, is_user_database};
+use crate::model::backup::{SCRATCH_DATABASE_PREFIX, join_database_names};
+use crate::model::dump::inventory::{DumpInventory, DumpedObject, ObjectKey, is_user_database};
 use crate::model::dump::meaning::ObjectKind;
 
-use super::survey::{LiveDatabase, Survey};
+use super::survey::{ClusterSurvey, LiveDatabaseObjects};
 
-/// What the user has asked for.
+/// The parts of a dump that the user wants to restore, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Selection {
-    /// With `tables`; both empty: everything.
+pub struct RestoreSelection {
+    /// The databases to restore. If this and `tables` are both empty, everything is restored.
     pub databases: Vec<String>,
     pub tables: Vec<(String, String)>,
-    pub into: Option<String>,
-    /// What the file does not contain is dropped from its databases.
+    pub target_database: Option<String>,
+    /// Whether objects that the dump does not contain are dropped from its databases.
     pub replaces_databases: bool,
     pub creates_accounts: bool,
 }
 
-impl Selection {
-    /// The database for the statements of a file before any `USE`. Empty: there is none.
+impl RestoreSelection {
+    /// Returns the database for the statements of a dump before any `USE`, or an empty string if
+    /// there is none.
     #[must_use]
     pub fn default_database(&self) -> &str {
         match self.named_databases()[..] {
             [only] => only,
-            _ => self.into.as_deref().unwrap_or(""),
+            _ => self.target_database.as_deref().unwrap_or(""),
         }
     }
 
@@ -40,33 +41,32 @@ impl Selection {
         names.into_iter().map(String::as_str).collect()
     }
 
-    /// The flags that ask for it, each after a blank.
+    /// Returns the command-line flags for this selection, each with a leading space.
     #[must_use]
-    pub fn flags(&self) -> String {
-        let databases = self.databases.iter().map(|name| format!(" -D {name}"));
-        let tables = self
-            .tables
-            .iter()
-            .map(|(database, table)| format!(" --table {database}.{table}"));
-        let switches = [
-            (self.replaces_databases, " --replace"),
-            (self.creates_accounts, " --accounts"),
-        ];
-        databases
-            .chain(tables)
-            .chain(self.into.iter().map(|name| format!(" --into {name}")))
-            .chain(
-                switches
-                    .into_iter()
-                    .filter(|(is_on, _)| *is_on)
-                    .map(|(_, flag)| flag.to_owned()),
-            )
-            .collect()
+    pub fn to_flags(&self) -> String {
+        let mut words = Vec::new();
+        for name in &self.databases {
+            words.push(format!(" -D {name}"));
+        }
+        for (database, table) in &self.tables {
+            words.push(format!(" --table {database}.{table}"));
+        }
+        if let Some(name) = &self.target_database {
+            words.push(format!(" --into {name}"));
+        }
+        if self.replaces_databases {
+            words.push(" --replace".to_owned());
+        }
+        if self.creates_accounts {
+            words.push(" --accounts".to_owned());
+        }
+
+        words.concat()
     }
 
-    /// The same for a server with `lower_case_table_names`.
+    /// Converts all names to lower case, for a server with `lower_case_table_names`.
     #[must_use]
-    pub fn in_lower_case(self) -> Self {
+    pub fn into_lower_case(self) -> Self {
         Self {
             databases: self.databases.iter().map(|it| it.to_lowercase()).collect(),
             tables: self
@@ -74,18 +74,18 @@ impl Selection {
                 .iter()
                 .map(|(database, table)| (database.to_lowercase(), table.to_lowercase()))
                 .collect(),
-            into: self.into.as_deref().map(str::to_lowercase),
+            target_database: self.target_database.as_deref().map(str::to_lowercase),
             ..self
         }
     }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SelectionError {
+pub enum RestoreSelectionError {
     #[error("it names no database: add --into DATABASE")]
     NoDatabase,
     #[error("it contains no database of users")]
-    Empty,
+    NoUserDatabase,
     #[error("it has no database {wanted}, only {present}")]
     UnknownDatabase { wanted: String, present: String },
     #[error("it has no table {0}.{1}")]
@@ -96,123 +96,137 @@ pub enum SelectionError {
     ReservedName(String),
 }
 
-/// Small enough for a journal: the objects themselves are known from the [`Inventory`].
+/// The databases that a restore changes. This is small enough for a journal, because the objects
+/// themselves are known from the dump's inventory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Scope {
-    /// The database with the state of the restore. Its name begins those of the others.
-    pub control: String,
+pub struct RestoreScope {
+    /// The name of the control database, which holds the state of the restore. It is the prefix of
+    /// the other scratch databases.
+    #[serde(rename = "control")]
+    pub control_database: String,
     pub databases: Vec<RestoredDatabase>,
-    /// Nothing was selected or renamed.
+    /// Whether the whole dump is restored, with nothing selected or renamed.
     pub is_whole_file: bool,
 }
 
+/// One database of a dump, and how it is restored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoredDatabase {
-    /// Its name in the file.
+    /// The name of the database in the dump.
     pub source: String,
-    /// Its name on the cluster.
+    /// The name of the database on the cluster.
     pub target: String,
-    /// The end of the names of its scratch databases.
-    number: usize,
-    /// The cluster has it.
+    /// The number at the end of the names of its scratch databases.
+    #[serde(rename = "number")]
+    scratch_number: usize,
+    /// Whether the cluster already has the database.
     pub exists: bool,
-    /// Everything in it is replaced or dropped.
+    /// Whether everything in the database is replaced or dropped.
     pub is_replaced: bool,
-    /// The only tables and views that are restored. Empty: all objects.
+    /// The only tables and views that are restored. If this is empty, all objects are.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub tables: BTreeSet<String>,
-    /// The objects of the cluster that the file changes, or creates only if they are missing.
+    #[serde(rename = "tables")]
+    pub selected_tables: BTreeSet<String>,
+    /// The objects of the cluster that are kept, because the dump only changes them, or creates
+    /// them only if they are missing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub kept: BTreeSet<ObjectKey>,
+    #[serde(rename = "kept")]
+    pub kept_objects: BTreeSet<ObjectKey>,
 }
 
-impl Scope {
-    /// `id` distinguishes the scratch databases from those of other restores.
+impl RestoreScope {
+    /// Applies a selection to a dump. `id` distinguishes the scratch databases from those of other
+    /// restores.
     ///
     /// # Errors
-    /// The selection does not fit the file.
+    /// If the selection does not fit the dump.
     pub fn new(
         id: &str,
-        selection: &Selection,
-        inventory: &Inventory,
-        survey: &Survey,
-    ) -> Result<Self, SelectionError> {
-        let sources = select_databases(selection, inventory, survey)?;
-        let renamed = selection.into.as_ref().filter(|into| {
+        selection: &RestoreSelection,
+        inventory: &DumpInventory,
+        survey: &ClusterSurvey,
+    ) -> Result<Self, RestoreSelectionError> {
+        let sources = select_source_databases(selection, inventory, survey)?;
+        let new_name = selection.target_database.as_ref().filter(|into| {
             !(inventory.uses_default_database && selection.default_database() == *into)
         });
-        if let Some(into) = &selection.into
+
+        if let Some(into) = &selection.target_database
             && (into.is_empty() || !is_user_database(into))
         {
-            return Err(SelectionError::ReservedName(into.clone()));
+            return Err(RestoreSelectionError::ReservedName(into.clone()));
         }
-        if renamed.is_some() && sources.len() > 1 {
-            return Err(SelectionError::SeveralDatabases(listed(&sources)));
+        if new_name.is_some() && sources.len() > 1 {
+            return Err(RestoreSelectionError::SeveralDatabases(
+                join_database_names(&sources),
+            ));
         }
 
         let databases = sources.into_iter().enumerate().map(|(number, source)| {
-            let target = renamed.map_or(source, String::as_str);
+            let target = new_name.map_or(source, String::as_str);
             RestoredDatabase::new(number, (source, target), selection, inventory, survey)
         });
         Ok(Self {
-            control: format!("{SCRATCH_PREFIX}{id}"),
+            control_database: format!("{SCRATCH_DATABASE_PREFIX}{id}"),
             databases: databases.collect::<Result<_, _>>()?,
-            is_whole_file: renamed.is_none() && selection.named_databases().is_empty(),
+            is_whole_file: new_name.is_none() && selection.named_databases().is_empty(),
         })
     }
 
-    /// The database that has this name in the file.
+    /// Finds the restored database that has the name `source` in the dump.
     #[must_use]
-    pub fn database(&self, source: &str) -> Option<&RestoredDatabase> {
+    pub fn find_database(&self, source: &str) -> Option<&RestoredDatabase> {
         let found = self
             .databases
             .binary_search_by(|it| it.source.as_str().cmp(source));
         found.ok().map(|index| &self.databases[index])
     }
 
-    /// Where the tables of the file are before the swap.
+    /// Returns the name of the staging database, which holds the dump's tables before the swap.
     #[must_use]
-    pub fn staging(&self, database: &RestoredDatabase) -> String {
-        format!("{}_new{}_", self.control, database.number)
+    pub fn staging_database(&self, database: &RestoredDatabase) -> String {
+        format!("{}_new{}_", self.control_database, database.scratch_number)
     }
 
-    /// Where the replaced tables are after the swap.
+    /// Returns the name of the database that holds the replaced tables after the swap.
     #[must_use]
-    pub fn retired(&self, database: &RestoredDatabase) -> String {
-        format!("{}_old{}_", self.control, database.number)
+    pub fn retired_database(&self, database: &RestoredDatabase) -> String {
+        format!("{}_old{}_", self.control_database, database.scratch_number)
     }
 
-    /// A message of a server, with the names that the user knows.
+    /// Replaces the names of scratch databases in `text`, such as a server message, with the names
+    /// that the user knows.
     #[must_use]
     pub fn with_target_names(&self, text: &str) -> String {
-        if !text.contains(&self.control) {
+        if !text.contains(&self.control_database) {
             return text.to_owned();
         }
+
         self.databases
             .iter()
             .fold(text.to_owned(), |text, database| {
-                text.replace(&self.staging(database), &database.target)
-                    .replace(&self.retired(database), &database.target)
+                text.replace(&self.staging_database(database), &database.target)
+                    .replace(&self.retired_database(database), &database.target)
             })
     }
 
-    /// The databases on the cluster, for a sentence.
+    /// Lists the target databases for use in a sentence.
     #[must_use]
-    pub fn names(&self) -> String {
+    pub fn target_names(&self) -> String {
         let names: Vec<&str> = self.databases.iter().map(|it| it.target.as_str()).collect();
-        listed(&names)
+        join_database_names(&names)
     }
 }
 
-fn select_databases<'a>(
-    selection: &'a Selection,
-    inventory: &'a Inventory,
-    survey: &Survey,
-) -> Result<Vec<&'a str>, SelectionError> {
+fn select_source_databases<'a>(
+    selection: &'a RestoreSelection,
+    inventory: &'a DumpInventory,
+    survey: &ClusterSurvey,
+) -> Result<Vec<&'a str>, RestoreSelectionError> {
     if inventory.databases.contains_key("") {
-        return Err(SelectionError::NoDatabase);
+        return Err(RestoreSelectionError::NoDatabase);
     }
 
     let present: Vec<&str> = inventory
@@ -222,14 +236,14 @@ fn select_databases<'a>(
         .map(|(name, _)| name.as_str())
         .collect();
     if present.is_empty() {
-        return Err(SelectionError::Empty);
+        return Err(RestoreSelectionError::NoUserDatabase);
     }
 
     let named = selection.named_databases();
     match named.iter().find(|name| !present.contains(name)) {
-        Some(wanted) => Err(SelectionError::UnknownDatabase {
+        Some(wanted) => Err(RestoreSelectionError::UnknownDatabase {
             wanted: (*wanted).to_owned(),
-            present: listed(&present),
+            present: join_database_names(&present),
         }),
         None if named.is_empty() => Ok(present),
         None => Ok(named),
@@ -238,25 +252,26 @@ fn select_databases<'a>(
 
 impl RestoredDatabase {
     fn new(
-        number: usize,
+        scratch_number: usize,
         (source, target): (&str, &str),
-        selection: &Selection,
-        inventory: &Inventory,
-        survey: &Survey,
-    ) -> Result<Self, SelectionError> {
+        selection: &RestoreSelection,
+        inventory: &DumpInventory,
+        survey: &ClusterSurvey,
+    ) -> Result<Self, RestoreSelectionError> {
         let dumped = &inventory.databases[source];
         let is_whole = selection.databases.iter().any(|name| name == source);
-        let tables: BTreeSet<String> = selection
+        let selected_tables: BTreeSet<String> = selection
             .tables
             .iter()
             .filter(|(database, _)| database == source && !is_whole)
             .map(|(_, table)| table.clone())
             .collect();
+
         let is_in_file = |name: &&String| {
             dumped.objects.contains_key(&ObjectKey::table(name)) || dumped.has_view(name)
         };
-        if let Some(missing) = tables.iter().find(|name| !is_in_file(name)) {
-            return Err(SelectionError::UnknownTable(
+        if let Some(missing) = selected_tables.iter().find(|name| !is_in_file(name)) {
+            return Err(RestoreSelectionError::UnknownTable(
                 source.to_owned(),
                 missing.clone(),
             ));
@@ -265,17 +280,19 @@ impl RestoredDatabase {
         let mut database = Self {
             source: source.to_owned(),
             target: target.to_owned(),
-            number,
+            scratch_number,
             exists: survey.databases.contains_key(target),
-            is_replaced: tables.is_empty() && (dumped.is_dropped || selection.replaces_databases),
-            tables,
-            kept: BTreeSet::new(),
+            is_replaced: selected_tables.is_empty()
+                && (dumped.is_dropped || selection.replaces_databases),
+            selected_tables,
+            kept_objects: BTreeSet::new(),
         };
-        let replaces_created = dumped.is_dropped || !database.tables.is_empty();
-        database.kept = database
-            .selected(inventory)
+
+        let replaces_created = dumped.is_dropped || !database.selected_tables.is_empty();
+        database.kept_objects = database
+            .selected_objects(inventory)
             .filter(|(_, object)| !(object.is_replaced || object.is_created && replaces_created))
-            .filter(|(key, _)| !database.is_replaced && survey.object(target, key).is_some())
+            .filter(|(key, _)| !database.is_replaced && survey.find_object(target, key).is_some())
             .map(|(key, _)| key.clone())
             .collect();
         Ok(database)
@@ -283,53 +300,59 @@ impl RestoredDatabase {
 
     /// Whether the user has selected this object of the file.
     #[must_use]
-    pub fn selects(&self, key: &ObjectKey, object: &DumpedObject) -> bool {
-        self.tables.is_empty()
+    pub fn is_selected(&self, key: &ObjectKey, object: &DumpedObject) -> bool {
+        self.selected_tables.is_empty()
             || match key.kind {
-                ObjectKind::Table | ObjectKind::View => self.tables.contains(&key.name),
+                ObjectKind::Table | ObjectKind::View => self.selected_tables.contains(&key.name),
                 _ => object
-                    .table
+                    .trigger_table
                     .as_ref()
-                    .is_some_and(|table| self.tables.contains(table)),
+                    .is_some_and(|table| self.selected_tables.contains(table)),
             }
     }
 
-    /// Whether the file's version of this object, or its absence, takes the place of the cluster's.
+    /// Whether the dump's version of this object, or its absence, replaces the cluster's.
     #[must_use]
-    pub fn replaces(&self, key: &ObjectKey, inventory: &Inventory) -> bool {
+    pub fn replaces_object(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
         let object = inventory.object(&self.source, key);
-        object.is_some_and(|object| self.selects(key, object)) && !self.kept.contains(key)
+        object.is_some_and(|object| self.is_selected(key, object))
+            && !self.kept_objects.contains(key)
     }
 
-    /// The selected objects that the file mentions.
-    pub fn selected<'a>(
+    /// Returns the selected objects that the dump mentions.
+    pub fn selected_objects<'a>(
         &self,
-        inventory: &'a Inventory,
+        inventory: &'a DumpInventory,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a DumpedObject)> {
         let dumped = inventory.databases.get(&self.source).into_iter();
         dumped
             .flat_map(|dumped| &dumped.objects)
-            .filter(|(key, object)| self.selects(key, object))
+            .filter(|(key, object)| self.is_selected(key, object))
     }
 
-    /// The objects that come from the file.
+    /// Returns the objects that the restore creates from the dump.
     #[must_use]
-    pub fn incoming(&self, inventory: &Inventory) -> BTreeSet<ObjectKey> {
-        self.selected(inventory)
-            .filter(|(key, object)| object.is_created && !self.kept.contains(key))
-            .filter(|(key, _)| !self.is_stand_in(key, inventory))
+    pub fn incoming_objects(&self, inventory: &DumpInventory) -> BTreeSet<ObjectKey> {
+        self.selected_objects(inventory)
+            .filter(|(key, object)| object.is_created && !self.kept_objects.contains(key))
+            .filter(|(key, _)| !self.is_view_placeholder(key, inventory))
             .map(|(key, _)| key.clone())
             .collect()
     }
 
-    /// The objects of the cluster that are replaced or dropped. A table takes its triggers along.
+    /// Returns the objects of the cluster that are replaced or dropped. The triggers of a table go
+    /// with it.
     #[must_use]
-    pub fn outgoing(&self, inventory: &Inventory, live: &LiveDatabase) -> BTreeSet<ObjectKey> {
-        let incoming = self.incoming(inventory);
-        let leaves = |key: &ObjectKey| {
+    pub fn outgoing_objects(
+        &self,
+        inventory: &DumpInventory,
+        live: &LiveDatabaseObjects,
+    ) -> BTreeSet<ObjectKey> {
+        let incoming = self.incoming_objects(inventory);
+        let is_outgoing = |key: &ObjectKey| {
             let has_its_name = |kind| incoming.contains(&ObjectKey::new(kind, &key.name));
             self.is_replaced
-                || self.replaces(key, inventory)
+                || self.replaces_object(key, inventory)
                 || match key.kind {
                     ObjectKind::Table => has_its_name(ObjectKind::View),
                     ObjectKind::View => has_its_name(ObjectKind::Table),
@@ -339,24 +362,27 @@ impl RestoredDatabase {
 
         live.iter()
             .filter(|(key, object)| {
-                let table = object.table.as_deref().map(ObjectKey::table);
-                leaves(key) || table.as_ref().is_some_and(leaves)
+                let table = object.trigger_table.as_deref().map(ObjectKey::table);
+                is_outgoing(key) || table.as_ref().is_some_and(is_outgoing)
             })
             .map(|(key, _)| key.clone())
             .collect()
     }
 
-    /// The tables of the cluster to which the file adds rows.
-    pub fn appended<'a>(&'a self, inventory: &'a Inventory) -> impl Iterator<Item = &'a ObjectKey> {
-        self.kept.iter().filter(|key| {
+    /// Returns the tables of the cluster to which the dump adds rows.
+    pub fn appended_tables<'a>(
+        &'a self,
+        inventory: &'a DumpInventory,
+    ) -> impl Iterator<Item = &'a ObjectKey> {
+        self.kept_objects.iter().filter(|key| {
             let object = inventory.object(&self.source, key);
-            object.is_some_and(|object| object.rows.bytes > 0)
+            object.is_some_and(|object| object.rows.insert_bytes > 0)
         })
     }
 
-    /// Whether this is a table that only holds the place of a view until that is created.
+    /// Whether `key` is a table that is only a placeholder for a view until that is created.
     #[must_use]
-    pub fn is_stand_in(&self, key: &ObjectKey, inventory: &Inventory) -> bool {
+    pub fn is_view_placeholder(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
         let dumped = inventory.databases.get(&self.source);
         key.kind == ObjectKind::Table && dumped.is_some_and(|dumped| dumped.has_view(&key.name))
     }

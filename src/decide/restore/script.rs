@@ -4,118 +4,132 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::model::dump::inventory::{
-    DumpedObject, Inventory, ObjectKey, SYSTEM_TABLES, is_user_database,
+    DumpInventory, DumpedObject, ObjectKey, SYSTEM_TABLES, is_user_database,
 };
-use crate::model::dump::meaning::{Creation, Meaning, ObjectKind, ObjectName, RowChange};
-use crate::model::dump::{DumpError, Sql, Statement, qualify, quote_name};
+use crate::model::dump::meaning::{
+    CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
+};
+use crate::model::dump::{
+    DumpError, DumpStatement, OutgoingStatement, quote_name, quote_qualified_name,
+};
 
 use super::job::RestoreJob;
-use super::rewrite::{Names, Rewrite, Side, in_utf8, use_database};
+use super::rewrite::{
+    DatabaseNameMap, RestoreSide, StatementRewrite, use_database, with_utf8_charset,
+};
 
-/// Tables may be older than the limits of strict mode, and a client that uses a table must not
-/// delay the load for a day. The reader assumes the default quoting.
-pub(super) const SESSION_SETUP: &str = "SET SESSION innodb_strict_mode = OFF, lock_wait_timeout = 60, \
+/// The session settings for loading a dump. Tables may be older than the limits of strict mode, a
+/// client that uses a table must not delay the load for a day, and the dump reader assumes the
+/// default quoting.
+pub(super) const LOAD_SESSION_SETUP_SQL: &str = "SET SESSION innodb_strict_mode = OFF, lock_wait_timeout = 60, \
     max_statement_time = 0, sql_mode = REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', '')";
 
 /// The size of a transaction in a staging database: large enough to save the flushes of single
 /// rows, and far below the limit of a Galera write set.
 const TRANSACTION_BYTES: usize = 8 << 20;
-/// A session of its own pays off for about this many bytes of rows.
+/// An additional loading session pays off for about this many bytes of rows.
 const BYTES_PER_SESSION: u64 = 8 << 20;
-const MAX_SESSIONS: u64 = 4;
+const MAX_PARALLEL_SESSIONS: u64 = 4;
 
-/// One session's share of the statements of a dump.
+/// The share of a dump's statements that one session runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pass {
-    /// Everything about the staged tables, in the order of the file.
+pub enum LoadPass {
+    /// All statements for the staged tables, in the order of the dump.
     Ordered,
     /// The definitions that precede the rows of each staged table.
-    Structure,
+    DefinitionsBeforeRows,
     /// One of several equal parts of the rows.
     Rows { part: u64, parts: u64 },
     /// The definitions that follow the rows, such as indexes.
-    Completion,
+    DefinitionsAfterRows,
     /// The rows for tables that the cluster keeps, in one transaction that is left open.
     Append,
-    /// Everything that is selected, in the order of the file, on the databases in use.
+    /// Everything that is selected, in the order of the dump, directly on the live databases.
     InPlace,
 }
 
-impl Pass {
-    /// The passes that fill the staging databases. Those of one round run at the same time.
+impl LoadPass {
+    /// Returns the passes that fill the staging databases, grouped into rounds. The passes of one
+    /// round run at the same time.
     #[must_use]
-    pub fn staging_rounds(job: &RestoreJob, inventory: &Inventory) -> Vec<Vec<Self>> {
-        let parts = (job.staged_bytes(inventory) / BYTES_PER_SESSION).min(MAX_SESSIONS);
-        if inventory.needs_order || parts < 2 {
+    pub fn staging_rounds(job: &RestoreJob, inventory: &DumpInventory) -> Vec<Vec<Self>> {
+        let parts = (job.staged_bytes(inventory) / BYTES_PER_SESSION).min(MAX_PARALLEL_SESSIONS);
+        if inventory.depends_on_load_order || parts < 2 {
             return vec![vec![Self::Ordered]];
         }
+
         let rows = (0..parts).map(|part| Self::Rows { part, parts });
         vec![
-            vec![Self::Structure],
+            vec![Self::DefinitionsBeforeRows],
             rows.collect(),
-            vec![Self::Completion],
+            vec![Self::DefinitionsAfterRows],
         ]
     }
 
-    /// Whether it requires the file, and not only [`Inventory::definitions`].
+    /// Whether the pass needs to read the dump file, and not only [`DumpInventory::definitions`].
     #[must_use]
     pub const fn reads_rows(self) -> bool {
-        !matches!(self, Self::Structure | Self::Completion)
+        !matches!(
+            self,
+            Self::DefinitionsBeforeRows | Self::DefinitionsAfterRows
+        )
     }
 
-    const fn side(self) -> Side {
+    const fn side(self) -> RestoreSide {
         match self {
-            Self::Append | Self::InPlace => Side::Live,
-            _ => Side::Staging,
+            Self::Append | Self::InPlace => RestoreSide::Live,
+            _ => RestoreSide::Staging,
         }
     }
 }
 
 /// Translates the statements of a dump to those of one pass.
-pub struct Translator {
+pub struct LoadPassTranslator {
     job: RestoreJob,
-    inventory: Arc<Inventory>,
-    pass: Pass,
+    inventory: Arc<DumpInventory>,
+    pass: LoadPass,
     /// The database of the last `USE` that was sent.
-    current: Option<String>,
+    current_database: Option<String>,
     created_databases: Vec<String>,
     uncommitted_bytes: usize,
     staged_bytes: u64,
-    passed_bytes: u64,
-    /// The part that loads each table whose rows must stay in their order.
-    table_parts: BTreeMap<(String, String), u64>,
+    row_bytes_seen: u64,
+    /// For each table whose rows must stay in order, the part that loads all of them.
+    part_by_table: BTreeMap<(String, String), u64>,
 }
 
-impl Translator {
+impl LoadPassTranslator {
     #[must_use]
-    pub fn new(job: &RestoreJob, inventory: &Arc<Inventory>, pass: Pass) -> Self {
+    pub fn new(job: &RestoreJob, inventory: &Arc<DumpInventory>, pass: LoadPass) -> Self {
         Self {
             staged_bytes: job.staged_bytes(inventory),
             job: job.clone(),
             inventory: Arc::clone(inventory),
             pass,
-            current: None,
+            current_database: None,
             created_databases: Vec::new(),
             uncommitted_bytes: 0,
-            passed_bytes: 0,
-            table_parts: BTreeMap::new(),
+            row_bytes_seen: 0,
+            part_by_table: BTreeMap::new(),
         }
     }
 
-    /// The whole pass over the statements of a file.
+    /// Translates all statements of a dump for this pass.
     pub fn translate_file(
         mut self,
-        statements: impl Iterator<Item = Result<Statement, DumpError>>,
-    ) -> impl Iterator<Item = Result<Sql, DumpError>> {
-        let (opening, closing) = (self.opening(), self.closing());
+        statements: impl Iterator<Item = Result<DumpStatement, DumpError>>,
+    ) -> impl Iterator<Item = Result<OutgoingStatement, DumpError>> {
+        let opening = self.opening_statements();
+        let closing = self.closing_statement();
         let translated = statements.flat_map(move |statement| match statement {
             Ok(statement) => self
-                .translate(&statement, false)
+                .translate_statement(&statement, false)
                 .into_iter()
                 .map(Ok)
                 .collect(),
             Err(error) => vec![Err(error)],
         });
+
         opening
             .into_iter()
             .map(Ok)
@@ -123,198 +137,232 @@ impl Translator {
             .chain(closing.map(Ok))
     }
 
-    /// A whole pass that reads no rows.
+    /// Returns the script of a pass that reads no rows.
     #[must_use]
-    pub fn translate_definitions(mut self) -> Vec<Sql> {
-        let mut script = self.opening();
+    pub fn translate_definitions(mut self) -> Vec<OutgoingStatement> {
+        let mut script = self.opening_statements();
         for (statement, follows_rows) in &Arc::clone(&self.inventory).definitions {
-            script.extend(self.translate(statement, *follows_rows));
+            script.extend(self.translate_statement(statement, *follows_rows));
         }
-        script.extend(self.closing());
+        if let Some(commit) = self.closing_statement() {
+            script.push(commit);
+        }
         script
     }
 
-    fn opening(&self) -> Vec<Sql> {
-        let mut script = vec![Sql::from(SESSION_SETUP.to_owned())];
-        let settings = self.fixed_settings().iter();
-        script.extend(settings.map(|name| Sql::from(format!("SET SESSION {name} = 0"))));
+    fn opening_statements(&self) -> Vec<OutgoingStatement> {
+        let mut script = vec![OutgoingStatement::from(LOAD_SESSION_SETUP_SQL.to_owned())];
+        let settings = self.disabled_settings().iter();
+        script.extend(
+            settings.map(|name| OutgoingStatement::from(format!("SET SESSION {name} = 0"))),
+        );
         script
     }
 
-    fn closing(&self) -> Option<Sql> {
-        (self.pass != Pass::Append).then(|| "COMMIT".to_owned().into())
+    fn closing_statement(&self) -> Option<OutgoingStatement> {
+        (self.pass != LoadPass::Append).then(|| "COMMIT".to_owned().into())
     }
 
-    /// The settings that are 0, whatever the file sets.
-    fn fixed_settings(&self) -> &'static [&'static str] {
+    /// Returns the session variables that are kept at 0, whatever the dump sets.
+    fn disabled_settings(&self) -> &'static [&'static str] {
         match self.pass {
-            Pass::InPlace => &[],
-            _ if self.pass == Pass::Append || self.inventory.needs_order => &["autocommit"],
+            LoadPass::InPlace => &[],
+            _ if self.pass == LoadPass::Append || self.inventory.depends_on_load_order => {
+                &["autocommit"]
+            }
             // A row may arrive before the one that it refers to.
             _ => &["autocommit", "foreign_key_checks"],
         }
     }
 
-    fn names(&self) -> Names<'_> {
-        Names {
+    fn name_map(&self) -> DatabaseNameMap<'_> {
+        DatabaseNameMap {
             scope: &self.job.scope,
             inventory: &self.inventory,
             side: self.pass.side(),
         }
     }
 
-    fn translate(&mut self, statement: &Statement, follows_rows: bool) -> Vec<Sql> {
-        let defines = match self.pass {
-            Pass::Ordered | Pass::InPlace => true,
-            Pass::Structure => !follows_rows,
-            Pass::Completion => follows_rows,
-            Pass::Rows { .. } | Pass::Append => false,
+    fn translate_statement(
+        &mut self,
+        statement: &DumpStatement,
+        follows_rows: bool,
+    ) -> Vec<OutgoingStatement> {
+        let runs_definitions = match self.pass {
+            LoadPass::Ordered | LoadPass::InPlace => true,
+            LoadPass::DefinitionsBeforeRows => !follows_rows,
+            LoadPass::DefinitionsAfterRows => follows_rows,
+            LoadPass::Rows { .. } | LoadPass::Append => false,
         };
+
         let translated = match &statement.meaning {
-            Meaning::Set(assignments) => {
-                let rewrite =
-                    Rewrite::of(statement).session_only(assignments, self.fixed_settings());
-                vec![rewrite.names(self.names()).finish()]
+            StatementMeaning::Set(assignments) => {
+                let rewrite = StatementRewrite::new(statement)
+                    .neutralise_server_settings(assignments, self.disabled_settings());
+                vec![rewrite.translate_names(self.name_map()).finish()]
             }
-            Meaning::Rows { table, change } => self.translate_rows(statement, table, *change),
-            _ if !defines => return Vec::new(),
-            Meaning::CreateDatabase { .. }
-            | Meaning::AlterDatabase { .. }
-            | Meaning::DropDatabase(_) => {
+            StatementMeaning::ChangeRows { table, change } => {
+                self.translate_rows(statement, table, *change)
+            }
+            _ if !runs_definitions => return Vec::new(),
+            StatementMeaning::CreateDatabase { .. }
+            | StatementMeaning::AlterDatabase { .. }
+            | StatementMeaning::DropDatabase(_) => {
                 return self.translate_database(statement);
             }
-            Meaning::Create(creation) => self.translate_creation(statement, creation),
-            Meaning::Drop { kind, names } => names
+            StatementMeaning::Create(creation) => self.translate_creation(statement, creation),
+            StatementMeaning::Drop { kind, names } => names
                 .iter()
                 .flat_map(|name| self.translate_drop(statement, *kind, name))
                 .collect(),
-            Meaning::AlterTable(table)
-                if self.loads(statement, ObjectKind::Table, table).is_some() =>
+            StatementMeaning::AlterTable(table)
+                if self
+                    .object_to_load(statement, ObjectKind::Table, table)
+                    .is_some() =>
             {
                 vec![self.rewrite_table(statement, table).finish()]
             }
-            Meaning::TransactionControl
-                if self.pass == Pass::InPlace && self.job.scope.is_whole_file =>
+            StatementMeaning::TransactionControl
+                if self.pass == LoadPass::InPlace && self.job.scope.is_whole_file =>
             {
-                // The file may lock tables of the server itself.
-                let is_selected = is_user_database(&statement.database);
-                is_selected
-                    .then(|| Rewrite::of(statement).finish())
-                    .into_iter()
-                    .collect()
+                // The dump may lock system tables.
+                if is_user_database(&statement.database) {
+                    vec![StatementRewrite::new(statement).finish()]
+                } else {
+                    Vec::new()
+                }
             }
-            Meaning::Query | Meaning::Other if self.runs_in_order(statement) => {
-                vec![Rewrite::of(statement).names(self.names()).finish()]
+            StatementMeaning::Query | StatementMeaning::Other
+                if self.runs_unclassified_statement(statement) =>
+            {
+                vec![
+                    StatementRewrite::new(statement)
+                        .translate_names(self.name_map())
+                        .finish(),
+                ]
             }
             _ => Vec::new(),
         };
 
-        let is_session_setting = matches!(statement.meaning, Meaning::Set(_))
+        let is_session_setting = matches!(statement.meaning, StatementMeaning::Set(_))
             && !statement.tokens().any(|it| it.is("FROM"));
         if translated.is_empty() || is_session_setting {
             return translated;
         }
-        let mut script = self.enter_database(statement);
+
+        let mut script = self.switch_database(statement);
         script.extend(translated);
         script
     }
 
-    /// Whether a statement that names no object is run.
-    fn runs_in_order(&self, statement: &Statement) -> bool {
-        let is_selected = match self.job.scope.database(&statement.database) {
-            Some(database) => database.tables.is_empty(),
+    /// Whether this pass runs a statement that names no object.
+    fn runs_unclassified_statement(&self, statement: &DumpStatement) -> bool {
+        let is_selected = match self.job.scope.find_database(&statement.database) {
+            Some(database) => database.selected_tables.is_empty(),
             None => statement.database.is_empty() && self.job.scope.is_whole_file,
         };
-        is_selected && (self.pass == Pass::InPlace || self.inventory.needs_order)
+        is_selected && (self.pass == LoadPass::InPlace || self.inventory.depends_on_load_order)
     }
 
-    fn enter_database(&mut self, statement: &Statement) -> Vec<Sql> {
-        let wanted = match self.names().current(&statement.database) {
-            None if self.pass.side() == Side::Staging => Some(self.job.scope.control.clone()),
+    fn switch_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
+        let wanted = match self.name_map().map_database(&statement.database) {
+            None if self.pass.side() == RestoreSide::Staging => {
+                Some(self.job.scope.control_database.clone())
+            }
             wanted => wanted,
         };
         match wanted {
-            Some(database) if self.current.as_ref() != Some(&database) => {
-                use_database(self.current.insert(database))
+            Some(database) if self.current_database.as_ref() != Some(&database) => {
+                use_database(self.current_database.insert(database))
             }
             _ => Vec::new(),
         }
     }
 
-    /// What the file says about an object, if this pass creates and fills it.
-    fn loads(
+    /// Returns the inventory entry of an object, if this pass creates and fills it.
+    fn object_to_load(
         &self,
-        statement: &Statement,
+        statement: &DumpStatement,
         kind: ObjectKind,
         name: &ObjectName,
     ) -> Option<&DumpedObject> {
         let source = statement.database_of(name);
-        let database = self.job.scope.database(source)?;
+        let database = self.job.scope.find_database(source)?;
         let key = ObjectKey::new(kind, &name.name);
         let object = self.inventory.object(source, &key)?;
 
         let is_loaded = match self.pass {
-            Pass::InPlace => database.selects(&key, object),
-            Pass::Append => database.kept.contains(&key),
-            _ if !database.replaces(&key, &self.inventory) => false,
+            LoadPass::InPlace => database.is_selected(&key, object),
+            LoadPass::Append => database.kept_objects.contains(&key),
+            _ if !database.replaces_object(&key, &self.inventory) => false,
             _ => match kind {
-                ObjectKind::Table => !database.is_stand_in(&key, &self.inventory),
+                ObjectKind::Table => !database.is_view_placeholder(&key, &self.inventory),
                 ObjectKind::View | ObjectKind::Event => false,
                 // Rows may fire a trigger, which may call a routine.
                 _ => {
-                    let mut table = object.table.iter().map(|table| ObjectKey::table(table));
-                    self.inventory.needs_order
-                        && table.all(|it| database.replaces(&it, &self.inventory))
+                    let trigger_table = object.trigger_table.as_deref().map(ObjectKey::table);
+                    self.inventory.depends_on_load_order
+                        && trigger_table
+                            .is_none_or(|it| database.replaces_object(&it, &self.inventory))
                 }
             },
         };
         is_loaded.then_some(object)
     }
 
-    /// Whether this is a table of the server that is copied to the control database.
-    fn stages_system_table(&self, statement: &Statement, table: &ObjectName) -> bool {
+    /// Whether `table` is a system table that is copied to the control database.
+    fn is_staged_system_table(&self, statement: &DumpStatement, table: &ObjectName) -> bool {
         self.job.copies_system_tables
-            && self.pass != Pass::Append
+            && self.pass != LoadPass::Append
             && statement.database_of(table) == "mysql"
             && SYSTEM_TABLES.contains(&table.name.as_str())
     }
 
-    fn rewrite_system_table(&self, statement: &Statement, table: &ObjectName) -> Sql {
-        let name = qualify(&self.job.scope.control, &table.name);
-        Rewrite::of(statement)
+    fn rewrite_system_table(
+        &self,
+        statement: &DumpStatement,
+        table: &ObjectName,
+    ) -> OutgoingStatement {
+        let name = quote_qualified_name(&self.job.scope.control_database, &table.name);
+        StatementRewrite::new(statement)
             .replace(table.span.clone(), name)
             .finish()
     }
 
-    fn rewrite_table<'a>(&self, statement: &'a Statement, table: &ObjectName) -> Rewrite<'a> {
-        let rewrite = Rewrite::of(statement).names(self.names());
+    fn rewrite_table<'a>(
+        &self,
+        statement: &'a DumpStatement,
+        table: &ObjectName,
+    ) -> StatementRewrite<'a> {
+        let rewrite = StatementRewrite::new(statement).translate_names(self.name_map());
         match self.pass.side() {
-            Side::Staging => rewrite.outside_references(table, self.names()),
-            Side::Live => rewrite,
+            RestoreSide::Staging => rewrite.qualify_outside_references(table, self.name_map()),
+            RestoreSide::Live => rewrite,
         }
     }
 
-    fn translate_database(&mut self, statement: &Statement) -> Vec<Sql> {
+    fn translate_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
         let source: &str = match &statement.meaning {
-            Meaning::CreateDatabase { name, .. }
-            | Meaning::DropDatabase(name)
-            | Meaning::AlterDatabase {
+            StatementMeaning::CreateDatabase { name, .. }
+            | StatementMeaning::DropDatabase(name)
+            | StatementMeaning::AlterDatabase {
                 name: Some(name), ..
             } => name,
             _ => &statement.database,
         };
         let (Some(database), Some(name)) = (
-            self.job.scope.database(source),
-            self.names().current(source),
+            self.job.scope.find_database(source),
+            self.name_map().map_database(source),
         ) else {
             return Vec::new();
         };
+
         let name = quote_name(&name);
-        let drop = || in_utf8(format!("DROP DATABASE IF EXISTS {name}"));
-        let is_whole = database.tables.is_empty();
+        let drop_database = || with_utf8_charset(format!("DROP DATABASE IF EXISTS {name}"));
+        let is_whole = database.selected_tables.is_empty();
 
         match &statement.meaning {
-            Meaning::CreateDatabase { span, .. } => {
+            StatementMeaning::CreateDatabase { name_span, .. } => {
                 let is_first = !self
                     .created_databases
                     .iter()
@@ -323,35 +371,44 @@ impl Translator {
                     self.created_databases.push(source.to_owned());
                     return Vec::new();
                 }
-                let mut script = drop();
-                script.push(Rewrite::of(statement).replace(span.clone(), &name).finish());
+                let mut script = drop_database();
+                script.push(
+                    StatementRewrite::new(statement)
+                        .replace(name_span.clone(), &name)
+                        .finish(),
+                );
                 self.created_databases.push(source.to_owned());
-                self.current = None;
+                self.current_database = None;
                 script
             }
-            Meaning::AlterDatabase { span, .. } if is_whole => {
+            StatementMeaning::AlterDatabase { name_span, .. } if is_whole => {
                 vec![
-                    Rewrite::of(statement)
-                        .replace(span.clone(), format!("{name} "))
+                    StatementRewrite::new(statement)
+                        .replace(name_span.clone(), format!("{name} "))
                         .finish(),
                 ]
             }
-            Meaning::DropDatabase(_) if is_whole && self.pass == Pass::InPlace => {
+            StatementMeaning::DropDatabase(_) if is_whole && self.pass == LoadPass::InPlace => {
                 self.created_databases.retain(|created| created != source);
-                self.current = None;
-                drop()
+                self.current_database = None;
+                drop_database()
             }
             _ => Vec::new(),
         }
     }
 
-    fn translate_creation(&self, statement: &Statement, creation: &Creation) -> Vec<Sql> {
-        if creation.kind == ObjectKind::Table && self.stages_system_table(statement, &creation.name)
+    fn translate_creation(
+        &self,
+        statement: &DumpStatement,
+        creation: &CreateStatement,
+    ) -> Vec<OutgoingStatement> {
+        if creation.kind == ObjectKind::Table
+            && self.is_staged_system_table(statement, &creation.name)
         {
             return vec![self.rewrite_system_table(statement, &creation.name)];
         }
         if self
-            .loads(statement, creation.kind, &creation.name)
+            .object_to_load(statement, creation.kind, &creation.name)
             .is_none()
         {
             return Vec::new();
@@ -359,20 +416,23 @@ impl Translator {
 
         let rewrite = match (creation.kind, self.pass.side()) {
             (ObjectKind::Table, _) => self.rewrite_table(statement, &creation.name),
-            (_, Side::Staging) => Rewrite::of(statement)
-                .names(self.names())
-                .without_definer(creation),
-            (_, Side::Live) => Rewrite::of(statement).names(self.names()),
+            (_, RestoreSide::Staging) => StatementRewrite::new(statement)
+                .translate_names(self.name_map())
+                .remove_definer(creation),
+            (_, RestoreSide::Live) => {
+                StatementRewrite::new(statement).translate_names(self.name_map())
+            }
         };
+
         let database = self
             .job
             .scope
-            .database(statement.database_of(&creation.name));
+            .find_database(statement.database_of(&creation.name));
         let key = ObjectKey::new(creation.kind, &creation.name.name);
-        let replaces_live =
-            self.pass == Pass::InPlace && database.is_some_and(|it| !it.kept.contains(&key));
+        let replaces_live = self.pass == LoadPass::InPlace
+            && database.is_some_and(|it| !it.kept_objects.contains(&key));
 
-        // The server would store `OR REPLACE` as a part of a trigger.
+        // The server would store `OR REPLACE` as a part of a trigger's definition.
         match creation.kind {
             _ if !replaces_live => vec![rewrite.finish()],
             ObjectKind::Trigger => {
@@ -380,27 +440,27 @@ impl Translator {
                 script.push(rewrite.finish());
                 script
             }
-            _ => vec![rewrite.or_replace(creation).finish()],
+            _ => vec![rewrite.add_or_replace(creation).finish()],
         }
     }
 
     fn translate_drop(
         &self,
-        statement: &Statement,
+        statement: &DumpStatement,
         kind: ObjectKind,
         name: &ObjectName,
-    ) -> Vec<Sql> {
+    ) -> Vec<OutgoingStatement> {
         let database = self
-            .loads(statement, kind, name)
-            .and_then(|_| self.names().current(statement.database_of(name)));
+            .object_to_load(statement, kind, name)
+            .and_then(|_| self.name_map().map_database(statement.database_of(name)));
         let Some(database) = database else {
             return Vec::new();
         };
 
-        let mut script = in_utf8(format!(
+        let mut script = with_utf8_charset(format!(
             "DROP {} IF EXISTS {}",
             kind.keyword(),
-            qualify(&database, &name.name)
+            quote_qualified_name(&database, &name.name)
         ));
         for sql in &mut script {
             sql.location = Some(statement.location.clone());
@@ -410,37 +470,39 @@ impl Translator {
 
     fn translate_rows(
         &mut self,
-        statement: &Statement,
+        statement: &DumpStatement,
         table: &ObjectName,
         change: RowChange,
-    ) -> Vec<Sql> {
-        if self.stages_system_table(statement, table) {
+    ) -> Vec<OutgoingStatement> {
+        if self.is_staged_system_table(statement, table) {
             let is_first_part = matches!(
                 self.pass,
-                Pass::Ordered | Pass::InPlace | Pass::Rows { part: 0, .. }
+                LoadPass::Ordered | LoadPass::InPlace | LoadPass::Rows { part: 0, .. }
             );
             let is_wanted = is_first_part && change != RowChange::SwitchKeys;
-            return is_wanted
-                .then(|| self.rewrite_system_table(statement, table))
-                .into_iter()
-                .collect();
+            if !is_wanted {
+                return Vec::new();
+            }
+            return vec![self.rewrite_system_table(statement, table)];
         }
-        let Some(object) = self.loads(statement, ObjectKind::Table, table) else {
+
+        let Some(object) = self.object_to_load(statement, ObjectKind::Table, table) else {
             return Vec::new();
         };
 
         let rows = &object.rows;
         let is_innodb = rows.engine.as_deref() == Some("innodb");
-        // It would commit the transaction, and InnoDB ignores it.
-        if change == RowChange::SwitchKeys && (is_innodb || self.pass == Pass::Append) {
+        // `ALTER TABLE … DISABLE KEYS` would commit the transaction, and InnoDB ignores it.
+        if change == RowChange::SwitchKeys && (is_innodb || self.pass == LoadPass::Append) {
             return Vec::new();
         }
+
         let row_end = rows.row_end.clone();
-        let can_split = self.inventory.is_of_mariadb_dump
+        let can_split = self.inventory.is_from_mariadb_dump
             && is_innodb
             && rows.has_primary_key
             && !rows.is_modified;
-        if !self.takes_rows(statement, table, can_split) {
+        if !self.claim_rows(statement, table, can_split) {
             return Vec::new();
         }
 
@@ -450,33 +512,44 @@ impl Translator {
         };
         let adapted = row_end.map(|column| {
             let mut insert = statement.clone();
-            column.adapt(&mut insert, table, self.job.has_extended_timestamps);
+            column.rewrite_current_rows(&mut insert, table, self.job.has_extended_timestamps);
             insert
         });
-        let rewrite = Rewrite::of(adapted.as_ref().unwrap_or(statement));
-        let mut script = vec![rewrite.names_before(names_end, self.names()).finish()];
+        let rewrite = StatementRewrite::new(adapted.as_ref().unwrap_or(statement));
+        let mut script = vec![
+            rewrite
+                .translate_names_before(names_end, self.name_map())
+                .finish(),
+        ];
 
         self.uncommitted_bytes += statement.text.len();
-        if self.uncommitted_bytes >= TRANSACTION_BYTES && self.pass.side() == Side::Staging {
+        if self.uncommitted_bytes >= TRANSACTION_BYTES && self.pass.side() == RestoreSide::Staging {
             self.uncommitted_bytes = 0;
             script.push("COMMIT".to_owned().into());
         }
         script
     }
 
-    /// Whether these rows belong to this pass. Each part is a contiguous range of the file, so that
-    /// keys arrive in ascending order.
-    fn takes_rows(&mut self, statement: &Statement, table: &ObjectName, can_split: bool) -> bool {
-        let Pass::Rows { part, parts } = self.pass else {
+    /// Assigns these rows to a part, and returns whether that is this pass. Each part is a
+    /// contiguous range of the dump, so that keys arrive in ascending order.
+    fn claim_rows(
+        &mut self,
+        statement: &DumpStatement,
+        table: &ObjectName,
+        can_split: bool,
+    ) -> bool {
+        let LoadPass::Rows { part, parts } = self.pass else {
             return true;
         };
-        let by_position = (self.passed_bytes * parts / self.staged_bytes.max(1)).min(parts - 1);
-        self.passed_bytes += statement.text.len() as u64;
+
+        let part_by_position =
+            (self.row_bytes_seen * parts / self.staged_bytes.max(1)).min(parts - 1);
+        self.row_bytes_seen += statement.text.len() as u64;
         if can_split {
-            return by_position == part;
+            return part_by_position == part;
         }
 
         let key = (statement.database_of(table).to_owned(), table.name.clone());
-        *self.table_parts.entry(key).or_insert(by_position) == part
+        *self.part_by_table.entry(key).or_insert(part_by_position) == part
     }
 }

@@ -6,59 +6,63 @@ use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::Account;
 use crate::model::names::Ordinal;
 
+/// The databases, accounts and settings of a cluster before a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survey {
-    /// The databases of users on the server that a dump is loaded into. Only those that may be
-    /// restored have their objects.
-    pub databases: BTreeMap<String, LiveDatabase>,
-    /// Any of them has a table.
+pub struct ClusterSurvey {
+    /// The user databases on the server that a dump is loaded into. Objects are listed only for
+    /// those that may be restored.
+    pub databases: BTreeMap<String, LiveDatabaseObjects>,
+    /// Whether any user database has a table.
     pub has_tables: bool,
-    /// Folders of its data directory that it reports as databases.
+    /// Plain folders in the data directory that the server reports as databases.
     pub foreign_folders: Vec<String>,
     pub accounts: BTreeSet<Account>,
-    /// Its binary log leaves out databases by name.
+    /// Whether the server's binary log filters databases by name.
     pub filters_binary_log: bool,
-    /// Of every server that responds.
-    pub settings: BTreeMap<Ordinal, ServerSettings>,
+    /// The settings of every server that responds.
+    pub server_settings: BTreeMap<Ordinal, RestoreServerSettings>,
 }
 
-pub type LiveDatabase = BTreeMap<ObjectKey, LiveObject>;
+pub type LiveDatabaseObjects = BTreeMap<ObjectKey, LiveObject>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveObject {
-    /// The table of a trigger.
-    pub table: Option<String>,
-    /// The place of a trigger among those for the same change.
-    pub position: u32,
+    /// For a trigger: its table.
+    pub trigger_table: Option<String>,
+    /// For a trigger: its position among the triggers for the same event.
+    pub trigger_order: u32,
     pub is_innodb: bool,
-    /// A function that can be created again only with `log_bin_trust_function_creators`.
-    pub needs_trust: bool,
+    /// Whether this is a function that can be recreated only with
+    /// `log_bin_trust_function_creators`.
+    pub needs_function_trust: bool,
 }
 
-/// The settings by which a server may reject a valid dump.
+/// The settings that may make a server reject a valid dump.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServerSettings {
+pub struct RestoreServerSettings {
     pub max_allowed_packet: usize,
-    /// It has a binary log, and `log_bin_trust_function_creators` is off.
-    pub distrusts_functions: bool,
-    /// `None`: it is no Galera member.
+    /// Whether the server has a binary log, and `log_bin_trust_function_creators` is off.
+    pub rejects_unsafe_functions: bool,
+    /// The value of `wsrep_mode`, or `None` if the server is not a Galera member or lacks the
+    /// variable.
     pub wsrep_mode: Option<String>,
 }
 
-impl Survey {
-    /// A user that a statement names without a host is `user@%`.
+impl ClusterSurvey {
+    /// Whether the cluster has this account. A user that a statement names without a host means
+    /// `user@%`.
     #[must_use]
     pub fn has_account(&self, account: &Account) -> bool {
-        let anywhere = || Account {
+        let with_any_host = || Account {
             user: account.user.clone(),
             host: "%".to_owned(),
         };
         self.accounts.contains(account)
-            || (account.host.is_empty() && self.accounts.contains(&anywhere()))
+            || (account.host.is_empty() && self.accounts.contains(&with_any_host()))
     }
 
     #[must_use]
-    pub fn object(&self, database: &str, key: &ObjectKey) -> Option<&LiveObject> {
+    pub fn find_object(&self, database: &str, key: &ObjectKey) -> Option<&LiveObject> {
         self.databases.get(database)?.get(key)
     }
 }

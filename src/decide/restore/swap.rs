@@ -1,4 +1,4 @@
-//! The exchange of the staged tables with those in use, and its reversal.
+//! The statements that swap the staged tables with the live ones, and that revert the swap.
 
 use std::collections::BTreeSet;
 
@@ -7,34 +7,37 @@ use serde::{Deserialize, Serialize};
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{Location, Sql, qualify, quote_name};
+use crate::model::dump::{DumpLocation, OutgoingStatement, quote_name, quote_qualified_name};
 use crate::model::sql::Quoting;
-use crate::model::sql::literal;
+use crate::model::sql::quote_string;
 
-use super::programs::{ViewReferences, sort_views};
-use super::rewrite::{in_utf8, use_database};
-use super::scope::{RestoredDatabase, Scope};
-use super::survey::LiveDatabase;
+use super::programs::{ViewReferences, sort_views_by_dependency};
+use super::rewrite::{use_database, with_utf8_charset};
+use super::scope::{RestoreScope, RestoredDatabase};
+use super::survey::LiveDatabaseObjects;
 
-/// Writers queue behind a statement that waits for a table, so it gives up soon.
-const SHORT_LOCK_WAIT: &str = "SET SESSION lock_wait_timeout = 1, foreign_key_checks = 0";
-/// A program that is missing does more harm than a wait.
-const LONG_LOCK_WAIT: &str = "SET SESSION lock_wait_timeout = 60";
+/// Makes the swap give up quickly on a locked table, because writers queue behind a waiting
+/// statement.
+const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 1, foreign_key_checks = 0";
+/// Lets the statements after the swap wait longer for locks, because a missing program does more
+/// harm than a wait.
+const LONG_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 60";
 
-/// How far a restore has come on a server: the name of a table in the control database. It is
-/// renamed together with the others, so it is right also after a crash and after a failover.
+/// How far a restore has progressed on a server, recorded as the name of a table in the control
+/// database. That table is renamed together with the others, so it is correct even after a crash or
+/// a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Marker {
+pub enum RestoreMarker {
     Staged,
     Swapped,
     Reverted,
 }
 
-impl Marker {
+impl RestoreMarker {
     pub const ALL: [Self; 3] = [Self::Staged, Self::Swapped, Self::Reverted];
 
     #[must_use]
-    pub const fn table(self) -> &'static str {
+    pub const fn table_name(self) -> &'static str {
         match self {
             Self::Staged => "staged",
             Self::Swapped => "swapped",
@@ -43,74 +46,82 @@ impl Marker {
     }
 }
 
-/// What the swap changes in one database. It is stored in the control database first, so that an
-/// abort requires no local file.
+/// What the swap changes in one database. The record is stored in the control database first, so
+/// that an abort requires no local file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SwapRecord {
     pub database: RestoredDatabase,
-    /// The options of the database before. `None`: it did not exist.
-    pub options: Option<String>,
-    pub incoming: BTreeSet<ObjectKey>,
-    pub outgoing: BTreeSet<ObjectKey>,
-    /// The definitions of what is outgoing and no table.
-    pub programs: Vec<StoredProgram>,
+    /// The options of the database before the swap, or `None` if it did not exist.
+    #[serde(rename = "options")]
+    pub previous_options: Option<String>,
+    #[serde(rename = "incoming")]
+    pub incoming_objects: BTreeSet<ObjectKey>,
+    #[serde(rename = "outgoing")]
+    pub outgoing_objects: BTreeSet<ObjectKey>,
+    /// The definitions of the outgoing objects that are not tables.
+    #[serde(rename = "programs")]
+    pub outgoing_programs: Vec<StoredProgram>,
 }
 
-/// A program as `SHOW CREATE` prints it.
+/// A view, routine, trigger or event, as `SHOW CREATE` prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredProgram {
     pub key: ObjectKey,
     pub definition: String,
-    /// The settings that it was created with, by name.
-    pub context: Vec<(String, String)>,
-    /// A view that cannot be read, and so cannot be created again.
-    pub is_broken: bool,
+    /// The session settings that the program was created with, as name and value.
+    #[serde(rename = "context")]
+    pub session_settings: Vec<(String, String)>,
+    /// Whether this is a view that cannot be read, and so cannot be recreated.
+    #[serde(rename = "isBroken")]
+    pub is_broken_view: bool,
 }
 
 impl StoredProgram {
-    /// The statement that gives a session its settings.
+    /// Returns the `SET` statement that gives a session the settings of the program.
     #[must_use]
-    pub fn set_context(&self) -> String {
+    pub fn session_settings_statement(&self) -> String {
         let is_utf8_safe = |name: &str, value: &str| {
             name != "character_set_client"
                 || self.definition.is_ascii()
                 || value.starts_with("utf8")
         };
-        let own = self
-            .context
+
+        let safe_settings = self
+            .session_settings
             .iter()
             .filter(|(name, value)| is_utf8_safe(name, value));
-        let own: String = own
+        let assignments: String = safe_settings
             .map(|(name, value)| format!(", {name} = '{value}'"))
             .collect();
-        format!("SET character_set_client = utf8mb4, sql_mode = ''{own}")
+        format!("SET character_set_client = utf8mb4, sql_mode = ''{assignments}")
     }
 
-    fn create(&self, database: &str) -> Vec<Sql> {
-        let name = qualify(database, &self.key.name);
+    fn create_statements(&self, database: &str) -> Vec<OutgoingStatement> {
+        let name = quote_qualified_name(database, &self.key.name);
         let mut script = use_database(database);
         let definition = match self.key.kind {
             ObjectKind::Trigger => {
-                script.extend(in_utf8(format!("DROP TRIGGER IF EXISTS {name}")));
+                script.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
                 self.definition.clone()
             }
             _ => self.definition.replacen("CREATE", "CREATE OR REPLACE", 1),
         };
-        script.extend([self.set_context(), definition].map(Sql::from));
+
+        script.extend([self.session_settings_statement(), definition].map(OutgoingStatement::from));
         script
     }
 }
 
 /// Sorts programs so that each can be created after those before it.
 #[must_use]
-pub fn in_creation_order<T>(
+pub fn sort_for_creation<T>(
     mut programs: Vec<T>,
     program: impl Fn(&T) -> &StoredProgram,
 ) -> Vec<T> {
     programs.sort_by_key(|it| program(it).key.kind);
-    sort_views(programs, |it| {
+    sort_views_by_dependency(programs, |it| {
         let StoredProgram {
             key, definition, ..
         } = program(it);
@@ -119,55 +130,67 @@ pub fn in_creation_order<T>(
     })
 }
 
-/// One direction of the exchange in one database.
-pub struct Exchange<'a> {
+/// The swap in one database, in one direction.
+pub struct TableSwap<'a> {
     database: &'a str,
-    /// The tables that come, and from where.
+    /// The tables that move into the database, and the scratch database that they come from.
     arriving: (Vec<&'a str>, String),
-    /// The tables that leave, and where to.
+    /// The tables that move out of the database, and the scratch database that they go to.
     leaving: (Vec<&'a str>, String),
-    /// The triggers and views that are in the way of the rename.
-    obstacles: Vec<&'a ObjectKey>,
-    /// The other programs that have no successor.
-    obsolete: Vec<&'a ObjectKey>,
+    /// The triggers and views that must be dropped before the rename.
+    blocking_programs: Vec<&'a ObjectKey>,
+    /// The other programs that are dropped and not replaced.
+    obsolete_programs: Vec<&'a ObjectKey>,
 }
 
 impl SwapRecord {
     #[must_use]
-    pub fn forward<'a>(&'a self, scope: &Scope) -> Exchange<'a> {
-        let places = (scope.staging(&self.database), scope.retired(&self.database));
-        Exchange::new(
+    pub fn forward_swap<'a>(&'a self, scope: &RestoreScope) -> TableSwap<'a> {
+        let scratch_databases = (
+            scope.staging_database(&self.database),
+            scope.retired_database(&self.database),
+        );
+        TableSwap::new(
             &self.database.target,
-            &self.incoming,
-            self.outgoing.iter().collect(),
-            places,
+            &self.incoming_objects,
+            self.outgoing_objects.iter().collect(),
+            scratch_databases,
         )
     }
 
-    /// `live`: what the database contains now.
+    /// Returns the swap that reverts this record. `live` is what the database contains now.
     #[must_use]
-    pub fn backward<'a>(&'a self, scope: &Scope, live: &'a LiveDatabase) -> Exchange<'a> {
-        // A client may have created a table with the name of one that returns.
-        let is_restored =
-            |key: &ObjectKey| self.incoming.contains(key) || self.outgoing.contains(key);
+    pub fn reverse_swap<'a>(
+        &'a self,
+        scope: &RestoreScope,
+        live: &'a LiveDatabaseObjects,
+    ) -> TableSwap<'a> {
+        // A client may have created a table with the name of one that is moved back.
+        let is_restored = |key: &ObjectKey| {
+            self.incoming_objects.contains(key) || self.outgoing_objects.contains(key)
+        };
         let leaving = live.iter().filter(|(key, object)| {
             is_restored(key)
                 || object
-                    .table
+                    .trigger_table
                     .iter()
                     .any(|table| is_restored(&ObjectKey::table(table)))
         });
-        let places = (scope.retired(&self.database), scope.staging(&self.database));
-        Exchange::new(
+
+        let scratch_databases = (
+            scope.retired_database(&self.database),
+            scope.staging_database(&self.database),
+        );
+        TableSwap::new(
             &self.database.target,
-            &self.outgoing,
+            &self.outgoing_objects,
             leaving.map(|(key, _)| key).collect(),
-            places,
+            scratch_databases,
         )
     }
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> TableSwap<'a> {
     fn new(
         database: &'a str,
         arriving: &'a BTreeSet<ObjectKey>,
@@ -176,7 +199,7 @@ impl<'a> Exchange<'a> {
     ) -> Self {
         let table_name =
             |key: &'a ObjectKey| (key.kind == ObjectKind::Table).then_some(key.name.as_str());
-        let (obstacles, others): (Vec<_>, Vec<_>) =
+        let (blocking_programs, others): (Vec<_>, Vec<_>) =
             leaving.iter().copied().partition(|key| match key.kind {
                 ObjectKind::Trigger => true,
                 ObjectKind::View => arriving.contains(&ObjectKey::table(&key.name)),
@@ -189,26 +212,31 @@ impl<'a> Exchange<'a> {
             database,
             arriving: (arriving.iter().filter_map(table_name).collect(), from),
             leaving: (leaving.into_iter().filter_map(table_name).collect(), to),
-            obstacles,
-            obsolete: others.into_iter().filter(is_obsolete).collect(),
+            blocking_programs,
+            obsolete_programs: others.into_iter().filter(is_obsolete).collect(),
         }
     }
 
-    fn drop_all(&self, keys: &[&ObjectKey]) -> Vec<Sql> {
-        let drop = |key: &&ObjectKey| {
-            in_utf8(format!(
+    fn drop_statements(&self, keys: &[&ObjectKey]) -> Vec<OutgoingStatement> {
+        let drop_statement = |key: &&ObjectKey| {
+            with_utf8_charset(format!(
                 "DROP {} IF EXISTS {}",
                 key.kind.keyword(),
-                qualify(self.database, &key.name)
+                quote_qualified_name(self.database, &key.name)
             ))
         };
-        keys.iter().flat_map(drop).collect()
+        keys.iter().flat_map(drop_statement).collect()
     }
 
-    fn renames(&self) -> impl Iterator<Item = String> {
+    fn rename_clauses(&self) -> impl Iterator<Item = String> {
         let rename = |from: &str, to: &str, table: &str| {
-            format!("{} TO {}", qualify(from, table), qualify(to, table))
+            format!(
+                "{} TO {}",
+                quote_qualified_name(from, table),
+                quote_qualified_name(to, table)
+            )
         };
+
         let leaving = self
             .leaving
             .0
@@ -223,72 +251,75 @@ impl<'a> Exchange<'a> {
     }
 }
 
-/// Exchanges the tables of all databases, and the marker, in one atomic statement.
+/// Returns the script that swaps the tables of all databases, and the marker, in one atomic
+/// statement.
 #[must_use]
-pub fn exchange_tables(
-    scope: &Scope,
-    exchanges: &[Exchange<'_>],
-    (from, to): (Marker, Marker),
-) -> Vec<Sql> {
-    let mut script = vec![Sql::from(SHORT_LOCK_WAIT.to_owned())];
+pub fn swap_tables_script(
+    scope: &RestoreScope,
+    swaps: &[TableSwap<'_>],
+    (from, to): (RestoreMarker, RestoreMarker),
+) -> Vec<OutgoingStatement> {
+    let mut script = vec![OutgoingStatement::from(SHORT_LOCK_WAIT_SQL.to_owned())];
     script.extend(
-        exchanges
+        swaps
             .iter()
-            .flat_map(|exchange| exchange.drop_all(&exchange.obstacles)),
+            .flat_map(|exchange| exchange.drop_statements(&exchange.blocking_programs)),
     );
 
-    // If the connection breaks inside of the statement, the client sends its beginning. The version
-    // comment makes that a syntax error.
+    // If the connection breaks in the middle of the statement, the client sends its beginning. The
+    // version comment makes that a syntax error.
     let marker = format!(
         "{} TO {}",
-        qualify(&scope.control, from.table()),
-        qualify(&scope.control, to.table())
+        quote_qualified_name(&scope.control_database, from.table_name()),
+        quote_qualified_name(&scope.control_database, to.table_name())
     );
-    let renames: Vec<String> = exchanges
+    let renames: Vec<String> = swaps
         .iter()
-        .flat_map(Exchange::renames)
+        .flat_map(TableSwap::rename_clauses)
         .chain([marker])
         .collect();
-    script.extend(in_utf8(format!(
+
+    script.extend(with_utf8_charset(format!(
         "/*! RENAME TABLE {} */",
         renames.join(", ")
     )));
-    script.push(LONG_LOCK_WAIT.to_owned().into());
+    script.push(LONG_LOCK_WAIT_SQL.to_owned().into());
     script
 }
 
-/// Drops the programs that have no successor after an exchange.
+/// Returns the statements that drop the programs that a swap does not replace.
 #[must_use]
-pub fn drop_obsolete(exchanges: &[Exchange<'_>]) -> Vec<Sql> {
-    exchanges
+pub fn drop_obsolete_programs_script(swaps: &[TableSwap<'_>]) -> Vec<OutgoingStatement> {
+    swaps
         .iter()
-        .flat_map(|exchange| exchange.drop_all(&exchange.obsolete))
+        .flat_map(|exchange| exchange.drop_statements(&exchange.obsolete_programs))
         .collect()
 }
 
-/// The scripts that create replaced programs again. The location of each statement names its program.
+/// Returns one script for each replaced program that recreates it. The location of each statement
+/// names its program.
 #[must_use]
-pub fn recreate_programs(
+pub fn recreate_program_scripts(
     records: &[SwapRecord],
     is_wanted: impl Fn(&str, &ObjectKey) -> bool,
-) -> Vec<Vec<Sql>> {
+) -> Vec<Vec<OutgoingStatement>> {
     let programs = records.iter().flat_map(|record| {
         let database = record.database.target.as_str();
         record
-            .programs
+            .outgoing_programs
             .iter()
             .map(move |program| (database, program))
     });
     let programs = programs.filter(|(database, program)| is_wanted(database, &program.key));
 
-    in_creation_order(programs.collect(), |(_, program)| program)
+    sort_for_creation(programs.collect(), |(_, program)| program)
         .into_iter()
         .map(|(database, program)| {
             let kind = program.key.kind.keyword().to_lowercase();
             let file = Some(format!("the {kind} {database}.{}", program.key.name).into());
-            let mut script = program.create(database);
+            let mut script = program.create_statements(database);
             for sql in &mut script {
-                sql.location = Some(Location {
+                sql.location = Some(DumpLocation {
                     file: file.clone(),
                     line: 1,
                 });
@@ -298,12 +329,13 @@ pub fn recreate_programs(
         .collect()
 }
 
-/// A foreign key that has followed its parent table into a scratch database, or has stayed there.
+/// A foreign key whose parent table is in a scratch database after a rename, because it followed
+/// the parent there or stayed there.
 pub struct StrayForeignKey {
     pub table: (String, String),
     pub name: String,
     pub parent: (String, String),
-    /// Of the table and of its parent, in backquotes.
+    /// The columns of the table and those of its parent, each as a list in backquotes.
     pub columns: (String, String),
     /// The non-unique indexes of the table.
     pub indexes: Vec<String>,
@@ -312,20 +344,20 @@ pub struct StrayForeignKey {
 }
 
 impl StrayForeignKey {
-    /// One statement, which the server completes also if the client dies.
+    /// Returns the repair as one statement, which the server completes even if the client dies.
     #[must_use]
-    pub fn repair(&self, scope: &Scope) -> String {
-        let table = qualify(&self.table.0, &self.table.1);
-        let parent = qualify(&scope.with_target_names(&self.parent.0), &self.parent.1);
+    pub fn repair_statement(&self, scope: &RestoreScope) -> String {
+        let table = quote_qualified_name(&self.table.0, &self.table.1);
+        let parent = quote_qualified_name(&scope.with_target_names(&self.parent.0), &self.parent.1);
         let name = quote_name(&self.name);
-        let (own, referenced) = &self.columns;
-        // Added to an existing table, an explicit RESTRICT is stored as NO ACTION.
+        let (child_columns, parent_columns) = &self.columns;
+        // When it is added to an existing table, an explicit RESTRICT is stored as NO ACTION.
         let rules: String = [("UPDATE", &self.on_update), ("DELETE", &self.on_delete)]
             .into_iter()
             .filter(|(_, rule)| *rule != "RESTRICT")
             .map(|(change, rule)| format!(" ON {change} {rule}"))
             .collect();
-        // An index that the server has generated would get the name of the constraint.
+        // Otherwise an index that the server has generated would get the name of the constraint.
         let kept_indexes: String = self
             .indexes
             .iter()
@@ -334,35 +366,36 @@ impl StrayForeignKey {
 
         format!(
             "BEGIN NOT ATOMIC ALTER TABLE {table} DROP FOREIGN KEY {name}{kept_indexes}; \
-             ALTER TABLE {table} ADD CONSTRAINT {name} FOREIGN KEY ({own}) REFERENCES {parent} ({referenced}){rules}; END"
+             ALTER TABLE {table} ADD CONSTRAINT {name} FOREIGN KEY ({child_columns}) REFERENCES {parent} ({parent_columns}){rules}; END"
         )
     }
 }
 
-/// SQL in which scratch databases have the names of their targets.
+/// Replaces the names of scratch databases in `sql` with the quoted names of their targets.
 #[must_use]
-pub fn with_quoted_target_names(scope: &Scope, sql: &[u8]) -> Vec<u8> {
+pub fn with_quoted_target_names(scope: &RestoreScope, sql: &[u8]) -> Vec<u8> {
     let mut result = Vec::with_capacity(sql.len());
-    let mut copied = 0;
+    let mut copied_up_to = 0;
     for token in Tokens::new(sql, Quoting::default()).filter(|token| token.is_identifier()) {
         let name = token.unquoted();
-        if name.starts_with(&scope.control) {
-            result.extend(&sql[copied..token.start]);
+        if name.starts_with(&scope.control_database) {
+            result.extend(&sql[copied_up_to..token.start]);
             result.extend(quote_name(&scope.with_target_names(&name)).bytes());
-            copied = token.end();
+            copied_up_to = token.end();
         }
     }
-    result.extend(&sql[copied..]);
+
+    result.extend(&sql[copied_up_to..]);
     result
 }
 
-/// The names of the databases on the cluster, as a list in SQL.
+/// Returns the names of the target databases as comma-separated SQL literals.
 #[must_use]
-pub fn target_list(scope: &Scope) -> String {
+pub fn target_database_literals(scope: &RestoreScope) -> String {
     let names: Vec<String> = scope
         .databases
         .iter()
-        .map(|it| literal(&it.target))
+        .map(|it| quote_string(&it.target))
         .collect();
     names.join(", ")
 }

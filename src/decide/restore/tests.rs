@@ -1,31 +1,31 @@
 use std::sync::Arc;
 
-use crate::model::backup::Dump;
-use crate::model::dump::inventory::{Inventory, ObjectKey};
+use crate::model::backup::BackupFileInfo;
+use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind};
-use crate::model::dump::{DumpReader, ReadOptions, Sql};
+use crate::model::dump::{DumpReadOptions, DumpReader, OutgoingStatement};
 use crate::model::names::Ordinal;
-use crate::model::testing::{healthy_replication, server_of};
+use crate::model::testing::{healthy_replication, server_report_mut};
 
 use super::accounts::account_statements;
-use super::job::{RestoreJob, Situation};
-use super::programs::{ProgramScript, Side};
-use super::scope::{Scope, Selection, SelectionError};
-use super::script::{Pass, Translator};
-use super::survey::{LiveObject, ServerSettings, Survey};
+use super::job::{RestoreJob, RestoreSituation};
+use super::programs::{ProgramScript, RestoreSide};
+use super::scope::{RestoreScope, RestoreSelection, RestoreSelectionError};
+use super::script::{LoadPass, LoadPassTranslator};
+use super::survey::{ClusterSurvey, LiveObject, RestoreServerSettings};
 
-const HEADER: &str = "-- MariaDB dump 10.19\n-- Host: db    Database: shop\n";
-const TRAILER: &str = "\n-- Dump completed";
-pub(crate) const ONE_TABLE: &str = "USE shop; DROP TABLE IF EXISTS orders; CREATE TABLE orders (id INT); INSERT INTO orders VALUES (1);";
+const DUMP_HEADER: &str = "-- MariaDB dump 10.19\n-- Host: db    Database: shop\n";
+const DUMP_TRAILER: &str = "\n-- Dump completed";
+pub(crate) const ONE_TABLE_DUMP: &str = "USE shop; DROP TABLE IF EXISTS orders; CREATE TABLE orders (id INT); INSERT INTO orders VALUES (1);";
 
 /// A cluster with two tables, a trigger and a procedure in `shop`, and the account `app`.
-fn shop() -> Survey {
+fn shop_survey() -> ClusterSurvey {
     let table = LiveObject {
         is_innodb: true,
         ..LiveObject::default()
     };
     let trigger = LiveObject {
-        table: Some("orders".to_owned()),
+        trigger_table: Some("orders".to_owned()),
         ..LiveObject::default()
     };
     let objects = [
@@ -37,9 +37,9 @@ fn shop() -> Survey {
             LiveObject::default(),
         ),
     ];
-    let settings = ServerSettings {
+    let settings = RestoreServerSettings {
         max_allowed_packet: 16 << 20,
-        distrusts_functions: true,
+        rejects_unsafe_functions: true,
         wsrep_mode: None,
     };
     let app = Account {
@@ -47,26 +47,30 @@ fn shop() -> Survey {
         host: "%".to_owned(),
     };
 
-    Survey {
+    ClusterSurvey {
         databases: [("shop".to_owned(), objects.into())].into(),
         has_tables: true,
         accounts: [app].into(),
-        settings: (0..3).map(|it| (Ordinal(it), settings.clone())).collect(),
-        ..Survey::default()
+        server_settings: (0..3).map(|it| (Ordinal(it), settings.clone())).collect(),
+        ..ClusterSurvey::default()
     }
 }
 
-pub(crate) fn situation(file: &str, selection: Selection) -> Result<Situation, SelectionError> {
-    let read_options = ReadOptions {
+pub(crate) fn build_situation(
+    file: &str,
+    selection: RestoreSelection,
+) -> Result<RestoreSituation, RestoreSelectionError> {
+    let read_options = DumpReadOptions {
         default_database: selection.default_database().to_owned(),
-        folds_names: false,
+        has_case_insensitive_names: false,
     };
-    let inventory = Inventory::scan(DumpReader::of_text(file).with_options(&read_options)).unwrap();
-    let survey = shop();
-    Ok(Situation {
-        scope: Scope::new("x", &selection, &inventory, &survey)?,
+    let inventory =
+        DumpInventory::scan(DumpReader::from_text(file).with_options(&read_options)).unwrap();
+    let survey = shop_survey();
+    Ok(RestoreSituation {
+        scope: RestoreScope::new("x", &selection, &inventory, &survey)?,
         file: "/dump.sql".to_owned(),
-        dump: Dump {
+        dump: BackupFileInfo {
             compression: None,
             size_bytes: file.len() as u64,
             sha256: None,
@@ -78,17 +82,18 @@ pub(crate) fn situation(file: &str, selection: Selection) -> Result<Situation, S
     })
 }
 
-fn job(situation: &Situation) -> RestoreJob {
+fn build_job(situation: &RestoreSituation) -> RestoreJob {
     RestoreJob::new(situation, &healthy_replication(), Ordinal(0))
 }
 
-fn notes(file: &str, selection: Selection) -> String {
-    let situation = situation(file, selection).unwrap();
-    situation.notes(&job(&situation)).join("\n")
+fn plan_notes_text(file: &str, selection: RestoreSelection) -> String {
+    let situation = build_situation(file, selection).unwrap();
+    situation.plan_notes(&build_job(&situation)).join("\n")
 }
 
-/// The statements without our own settings, with `NEW` for the staging database.
-fn shown(script: impl IntoIterator<Item = Sql>) -> Vec<String> {
+/// Returns the statements as text, without this plugin's own settings, and with `NEW` for the
+/// staging database.
+fn readable_statements(script: impl IntoIterator<Item = OutgoingStatement>) -> Vec<String> {
     let texts = script
         .into_iter()
         .map(|sql| String::from_utf8(sql.text).unwrap());
@@ -98,63 +103,72 @@ fn shown(script: impl IntoIterator<Item = Sql>) -> Vec<String> {
         .collect()
 }
 
-fn translate(file: &str, selection: Selection, pass: Pass) -> Vec<String> {
-    let situation = situation(file, selection).unwrap();
-    let mut job = job(&situation);
+fn translate_pass(file: &str, selection: RestoreSelection, pass: LoadPass) -> Vec<String> {
+    let situation = build_situation(file, selection).unwrap();
+    let mut job = build_job(&situation);
     job.has_extended_timestamps = true;
-    let translator = Translator::new(&job, &situation.inventory, pass);
+    let translator = LoadPassTranslator::new(&job, &situation.inventory, pass);
     if !pass.reads_rows() {
-        return shown(translator.translate_definitions());
+        return readable_statements(translator.translate_definitions());
     }
-    let statements = DumpReader::of_text(file).with_options(&situation.read_options);
-    shown(translator.translate_file(statements).map(Result::unwrap))
+
+    let statements = DumpReader::from_text(file).with_options(&situation.read_options);
+    readable_statements(translator.translate_file(statements).map(Result::unwrap))
 }
 
-fn into(name: &str) -> Selection {
-    Selection {
-        into: Some(name.to_owned()),
-        ..Selection::default()
+fn selection_into(name: &str) -> RestoreSelection {
+    RestoreSelection {
+        target_database: Some(name.to_owned()),
+        ..RestoreSelection::default()
     }
 }
 
-fn only_orders() -> Selection {
-    Selection {
+fn selection_of_orders() -> RestoreSelection {
+    RestoreSelection {
         tables: vec![("shop".to_owned(), "orders".to_owned())],
-        ..Selection::default()
+        ..RestoreSelection::default()
     }
 }
 
 #[test]
-fn what_the_file_does_not_contain_stays() {
-    let whole = format!("DROP DATABASE shop; CREATE DATABASE shop; {ONE_TABLE}");
-    let on_request = Selection {
+fn objects_that_the_dump_lacks_are_kept() {
+    let whole = format!("DROP DATABASE shop; CREATE DATABASE shop; {ONE_TABLE_DUMP}");
+    let on_request = RestoreSelection {
         replaces_databases: true,
-        ..Selection::default()
+        ..RestoreSelection::default()
     };
     let one_table =
         "In shop, the restore replaces orders; drops trigger round. The database keeps all else.";
     let everything = "In shop, the restore replaces orders; drops customers, procedure tidy, trigger round. The database is replaced as a whole.";
 
-    assert_eq!(notes(ONE_TABLE, Selection::default()), one_table);
-    assert_eq!(notes(&whole, only_orders()), one_table);
-    assert_eq!(notes(&whole, Selection::default()), everything);
-    assert_eq!(notes(ONE_TABLE, on_request), everything);
     assert_eq!(
-        notes(&whole, into("copy")),
+        plan_notes_text(ONE_TABLE_DUMP, RestoreSelection::default()),
+        one_table
+    );
+    assert_eq!(plan_notes_text(&whole, selection_of_orders()), one_table);
+    assert_eq!(
+        plan_notes_text(&whole, RestoreSelection::default()),
+        everything
+    );
+    assert_eq!(plan_notes_text(ONE_TABLE_DUMP, on_request), everything);
+    assert_eq!(
+        plan_notes_text(&whole, selection_into("copy")),
         "In copy (shop in the backup), the restore creates orders. The database is new."
     );
 }
 
 #[test]
 fn a_selection_that_does_not_fit_the_file_is_explained() {
-    let error = |file: &str, selection| situation(file, selection).unwrap_err().to_string();
+    let error = |file: &str, selection| build_situation(file, selection).unwrap_err().to_string();
     let two = "CREATE DATABASE a; CREATE DATABASE b;";
 
-    assert!(error("CREATE TABLE t (id INT);", Selection::default()).contains("add --into"));
-    assert!(error(two, into("c")).contains("choose it with -D"));
-    assert!(error(two, only_orders()).ends_with("no database shop, only a and b"));
-    assert!(error("CREATE DATABASE shop;", only_orders()).ends_with("no table shop.orders"));
-    assert!(error(ONE_TABLE, into("mysql")).contains("belongs to the server"));
+    assert!(error("CREATE TABLE t (id INT);", RestoreSelection::default()).contains("add --into"));
+    assert!(error(two, selection_into("c")).contains("choose it with -D"));
+    assert!(error(two, selection_of_orders()).ends_with("no database shop, only a and b"));
+    assert!(
+        error("CREATE DATABASE shop;", selection_of_orders()).ends_with("no table shop.orders")
+    );
+    assert!(error(ONE_TABLE_DUMP, selection_into("mysql")).contains("belongs to the server"));
 }
 
 #[test]
@@ -165,7 +179,7 @@ fn staging_changes_names_and_never_values() {
         INSERT INTO shop.orders VALUES ('shop.orders', shop.orders);";
 
     assert_eq!(
-        translate(file, Selection::default(), Pass::Ordered),
+        translate_pass(file, RestoreSelection::default(), LoadPass::Ordered),
         [
             "SET @skipped = 0, NAMES utf8",
             "SET @skipped = 0",
@@ -176,7 +190,7 @@ fn staging_changes_names_and_never_values() {
         ]
     );
     assert!(
-        notes(file, Selection::default())
+        plan_notes_text(file, RestoreSelection::default())
             .ends_with("CHANGE MASTER, SET gtid_slave_pos, SET sql_log_bin.")
     );
 }
@@ -187,7 +201,7 @@ fn only_the_end_of_a_period_moves_from_2038() {
         INSERT INTO t (d, row_end) VALUES ('2038-01-19 03:14:07.999999','2038-01-19 03:14:07.999999');";
 
     assert_eq!(
-        translate(file, Selection::default(), Pass::Ordered)[2],
+        translate_pass(file, RestoreSelection::default(), LoadPass::Ordered)[2],
         "INSERT INTO t (d, row_end) VALUES ('2038-01-19 03:14:07.999999','2106-02-07 06:28:15.999999')"
     );
 }
@@ -200,12 +214,16 @@ fn parallel_sessions_load_every_row_once() {
             .collect::<String>()
     };
     let file = format!(
-        "{HEADER}CREATE TABLE a (id INT PRIMARY KEY) ENGINE=InnoDB;{}CREATE TABLE b (id INT) ENGINE=InnoDB;{}ALTER TABLE b ADD KEY (id);{TRAILER}",
+        "{DUMP_HEADER}CREATE TABLE a (id INT PRIMARY KEY) ENGINE=InnoDB;{}CREATE TABLE b (id INT) ENGINE=InnoDB;{}ALTER TABLE b ADD KEY (id);{DUMP_TRAILER}",
         inserts("a"),
         inserts("b")
     );
     let rows = |part| {
-        let script = translate(&file, Selection::default(), Pass::Rows { part, parts: 4 });
+        let script = translate_pass(
+            &file,
+            RestoreSelection::default(),
+            LoadPass::Rows { part, parts: 4 },
+        );
         let rows = script
             .iter()
             .filter_map(|text| text.strip_prefix("INSERT INTO "));
@@ -219,11 +237,20 @@ fn parallel_sessions_load_every_row_once() {
         ["a(1)a(2)", "a(3)a(4)", "b(1)b(2)b(3)b(4)", ""]
     );
     assert_eq!(
-        translate(&file, Selection::default(), Pass::Structure).len(),
+        translate_pass(
+            &file,
+            RestoreSelection::default(),
+            LoadPass::DefinitionsBeforeRows
+        )
+        .len(),
         4
     );
     assert_eq!(
-        translate(&file, Selection::default(), Pass::Completion),
+        translate_pass(
+            &file,
+            RestoreSelection::default(),
+            LoadPass::DefinitionsAfterRows
+        ),
         ["USE NEW", "ALTER TABLE b ADD KEY (id)", "COMMIT"]
     );
 }
@@ -235,29 +262,31 @@ fn a_trigger_that_precedes_rows_fires_in_the_staging_database() {
         INSERT INTO t VALUES (1)//";
 
     assert!(
-        situation(file, Selection::default())
+        build_situation(file, RestoreSelection::default())
             .unwrap()
             .inventory
-            .needs_order
+            .depends_on_load_order
     );
     assert_eq!(
-        translate(file, Selection::default(), Pass::Ordered)[3],
+        translate_pass(file, RestoreSelection::default(), LoadPass::Ordered)[3],
         "CREATE  TRIGGER r AFTER INSERT ON t FOR EACH ROW INSERT INTO NEW.log VALUES (1)"
     );
 }
 
 #[test]
-fn programs_are_tried_harmlessly_and_created_in_the_order_of_their_use() {
+fn programs_are_tested_without_effects_and_created_in_dependency_order() {
     let file = "USE shop; CREATE TABLE a (x INT); DROP TABLE a; CREATE VIEW a AS SELECT x FROM b; CREATE VIEW b AS SELECT 1 x;
         CREATE VIEW c AS SELECT * FROM customers; CREATE EVENT IF NOT EXISTS e ON SCHEDULE EVERY 1 DAY DO DELETE FROM shop.orders;";
-    let Situation {
+    let RestoreSituation {
         scope,
         inventory,
         survey,
         ..
-    } = situation(file, Selection::default()).unwrap();
+    } = build_situation(file, RestoreSelection::default()).unwrap();
     let created = |side| {
-        let script = shown(ProgramScript::new(&scope, &inventory, &survey, side).others);
+        let script = readable_statements(
+            ProgramScript::new(&scope, &inventory, &survey, side).other_programs,
+        );
         script
             .into_iter()
             .filter(|text| text.starts_with("CREATE"))
@@ -265,69 +294,75 @@ fn programs_are_tried_harmlessly_and_created_in_the_order_of_their_use() {
     };
 
     assert_eq!(
-        created(Side::Staging),
+        created(RestoreSide::Staging),
         [
             "CREATE OR REPLACE VIEW b AS SELECT 1 x",
             "CREATE OR REPLACE VIEW a AS SELECT x FROM b",
             "CREATE OR REPLACE EVENT    e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM shop.orders",
         ]
     );
-    let live = created(Side::Live);
+    let live = created(RestoreSide::Live);
     assert_eq!(live.len(), 4);
     assert!(!live[3].contains("DISABLE"), "{live:?}");
 }
 
 #[test]
 fn only_what_cannot_be_staged_is_loaded_in_place() {
-    let mut seen = healthy_replication();
-    let obstacle = |seen: &_, file: &str| {
-        let situation = situation(&format!("USE shop; {file}"), Selection::default()).unwrap();
+    let mut snapshot = healthy_replication();
+    let obstacle = |snapshot: &_, file: &str| {
+        let situation =
+            build_situation(&format!("USE shop; {file}"), RestoreSelection::default()).unwrap();
         situation
-            .obstacle_to_staging(seen, 0)
+            .obstacle_to_staging(snapshot, 0)
             .map(|reason| reason.to_string())
     };
 
     assert_eq!(
         obstacle(
-            &seen,
+            &snapshot,
             "CREATE TABLE IF NOT EXISTS orders (id INT); INSERT INTO orders VALUES (9);"
         ),
         None
     );
     assert!(
-        obstacle(&seen, "DELETE FROM orders;")
+        obstacle(&snapshot, "DELETE FROM orders;")
             .unwrap()
             .contains("changes the table shop.orders")
     );
     assert!(
-        obstacle(&seen, "CREATE TABLE t (id INT);\nCALL tidy();")
+        obstacle(&snapshot, "CREATE TABLE t (id INT);\nCALL tidy();")
             .unwrap()
             .contains("line 2")
     );
     assert!(
-        obstacle(&seen, "DROP DATABASE shop;")
+        obstacle(&snapshot, "DROP DATABASE shop;")
             .unwrap()
             .contains("for good")
     );
 
-    let one_table = situation(ONE_TABLE, Selection::default()).unwrap();
+    let one_table = build_situation(ONE_TABLE_DUMP, RestoreSelection::default()).unwrap();
     assert!(
         one_table
-            .obstacle_to_staging(&seen, 1 << 50)
+            .obstacle_to_staging(&snapshot, 1 << 50)
             .unwrap()
             .to_string()
             .contains("second copy")
     );
-    server_of(&mut seen, 1).channels[0].filters = vec!["Replicate_Do_DB: shop".to_owned()];
-    assert!(obstacle(&seen, ONE_TABLE).unwrap().contains("filters"));
+    server_report_mut(&mut snapshot, 1).channels[0].filters =
+        vec!["Replicate_Do_DB: shop".to_owned()];
+    assert!(
+        obstacle(&snapshot, ONE_TABLE_DUMP)
+            .unwrap()
+            .contains("filters")
+    );
 }
 
 #[test]
 fn every_server_trusts_a_function_that_is_not_deterministic() {
     let trusting = |characteristics: &str| {
         let file = format!("USE shop; CREATE FUNCTION f() RETURNS INT {characteristics} RETURN 1;");
-        job(&situation(&file, Selection::default()).unwrap())
-            .settings
+        build_job(&build_situation(&file, RestoreSelection::default()).unwrap())
+            .temporary_settings
             .len()
     };
     assert_eq!(
@@ -342,20 +377,23 @@ fn only_missing_accounts_are_created_and_only_on_request() {
         "CREATE DATABASE shop; CREATE USER app@'%'; CREATE USER `old`@`%`; DROP USER `old`@`%`;
         GRANT ALL ON shop.* TO app@'%'; GRANT SELECT ON `shop`.* TO `old`@`%`;";
     let statements = |selection| {
-        let situation = situation(file, selection).unwrap();
-        let statements = account_statements(&job(&situation), &situation.inventory);
+        let situation = build_situation(file, selection).unwrap();
+        let statements = account_statements(&build_job(&situation), &situation.inventory);
         statements
             .into_iter()
             .map(|(_, text)| text)
             .collect::<Vec<_>>()
     };
 
-    assert!(statements(Selection::default()).is_empty());
-    assert!(notes(file, Selection::default()).ends_with("--accounts would create: old@%."));
+    assert!(statements(RestoreSelection::default()).is_empty());
+    assert!(
+        plan_notes_text(file, RestoreSelection::default())
+            .ends_with("--accounts would create: old@%.")
+    );
     assert_eq!(
-        statements(Selection {
+        statements(RestoreSelection {
             creates_accounts: true,
-            ..into("copy")
+            ..selection_into("copy")
         }),
         [
             "CREATE USER `old`@`%`",

@@ -1,7 +1,7 @@
 //! `MDB6xx`: backups, as mariadb-operator reports them. No backup file is read.
 
 rules! {
-    NONE = "MDB601", Info, "The operator makes no backups of this cluster",
+    NO_BACKUPS = "MDB601", Info, "The operator makes no backups of this cluster",
     "No `Backup` and no `PhysicalBackup` object names this cluster. Backups may be made by other means, which this plugin cannot see.
 
 Without a backup a dropped table or a lost volume of all members is final: replicas and cluster members copy mistakes within milliseconds.";
@@ -12,7 +12,7 @@ are a wrong credential or address of the object store, a full volume, a timeout,
 
 The age of the last good backup is shown. Correct the cause, then run the backup once.";
 
-    SHOWN_COMPLETE = "MDB603", Warning, "A failed backup is shown as complete",
+    FAILED_SHOWN_COMPLETE = "MDB603", Warning, "A failed backup is shown as complete",
     "The condition Complete of this backup is True, and its reason or its newest job says that it failed: mariadb-operator up to 26.6 sets \
 Complete also for jobs that have failed. Alerts and pipelines that wait for Complete take it for a success, and so does the operator \
 itself: a restore from it, or a new replica, cannot succeed.";
@@ -24,7 +24,7 @@ failed job could stop the schedule for good (43 days have been reported).
 
 Check its newest job, and whether the operator is in one of these states.";
 
-    WAITS = "MDB605", Warning, "A backup waits because the cluster is not Ready for the operator",
+    WAITS_FOR_READY = "MDB605", Warning, "A backup waits because the cluster is not Ready for the operator",
     "The backup was requested and has not started: its condition says that the MariaDB is not ready. It starts by itself some seconds \
 after Ready is True. Ready is also False for as long as a rollout is paused half way.";
 

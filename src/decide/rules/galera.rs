@@ -1,4 +1,5 @@
-//! `MDB2xx`: Galera. What was seen, was seen on MariaDB 10.11.19 and 11.8.6 with provider 26.4.23, unless a text says otherwise.
+//! `MDB2xx`: Galera. Observations were made on MariaDB 10.11.19 and 11.8.6 with provider 26.4.23,
+//! unless a text says otherwise.
 
 rules! {
     NO_PRIMARY = "MDB201", Error, "No primary component: no server accepts statements",
@@ -63,7 +64,7 @@ only there vanished (10.11). So restart nothing.
 Stop the clients of the wrong cluster, dump what only it has, and remove the bootstrap switch. Then replace the data of its members, one \
 at a time: `kubectl mariadb rebuild POD` lists what is lost and requires that you accept it.";
 
-    NO_PRIMARY_SEEN = "MDB206", Error, "No member that responds is Primary, and some could not be queried",
+    PRIMARY_UNCERTAIN = "MDB206", Error, "No member that responds is Primary, and some could not be queried",
     "Each member that responds is `non-Primary` and refuses statements. Others could not be queried from here. They may be the primary \
 component, on the other side of a network partition, with clients that write to them; or they may be down.
 
@@ -123,7 +124,7 @@ pod-to-pod traffic on ports 4567, 4568 and 4444 is blocked; SQL and probes may w
 
 Never run `pc.bootstrap` on it: while there is a primary component, that makes a split brain.";
 
-    ZOMBIE = "MDB212", Error, "A member has left the cluster for good, but its server still runs",
+    DISCONNECTED = "MDB212", Error, "A member has left the cluster for good, but its server still runs",
     "`wsrep_cluster_status` is `Disconnected` although the server process runs: the Galera provider has given up (a failed join, an \
 inconsistency, an abort), and this server does not rejoin by itself. It looks alive: `SELECT 1` works, and most probes stay green (10.11).
 
@@ -140,7 +141,7 @@ versions or settings.
 Save its error log (it names the table and the row) and, if rows there may matter, a dump. Then run `kubectl mariadb rebuild POD`: the \
 member receives a full state transfer (SST) from one of the others. Find out how its data became different, or it will happen again.";
 
-    LIMBO = "MDB214", Error, "A server waits for missing members",
+    WAITS_FOR_MEMBERS = "MDB214", Error, "A server waits for missing members",
     "The server process runs, but opens no SQL socket and listens only on the group port: it was restarted without a graceful shutdown, \
 found `gvwstate.dat`, and waits for *all* members of its last primary view. It neither gives up nor crashes; Kubernetes shows the pod as \
 running. It continues within 3 s once the last missing member is there (10.11).
@@ -202,7 +203,7 @@ for you: the cluster has lost it, too.
 
 Find out why it does not respond (the finding MDB9xx beside this one shows how it was queried), then check again.";
 
-    OUTSIDER = "MDB222", Warning, "The cluster has a member that is not a pod of this StatefulSet",
+    OUTSIDE_MEMBER = "MDB222", Warning, "The cluster has a member that is not a pod of this StatefulSet",
     "The view of the primary component lists a member that belongs to none of the pods of this StatefulSet: another StatefulSet, a server \
 elsewhere, a pod that was started by hand for a bootstrap, or the last incarnation of a pod that was just restarted. It counts for the \
 quorum and accepts writes.
@@ -210,7 +211,7 @@ quorum and accepts writes.
 If it is intended (a cluster of two StatefulSets), nothing is wrong, but the counts here include what is not shown. If you do not know it, \
 find it by its address.";
 
-    MARGIN_GONE = "MDB223", Warning, "One more loss stops all writes",
+    NO_QUORUM_MARGIN = "MDB223", Warning, "One more loss stops all writes",
     "The primary component is so small that the loss of one more member without a graceful shutdown leaves no majority: the others become \
 non-Primary, and every write fails. Quorum counts the members of the last view, joining ones and arbitrators included: of two, one is not \
 more than half.
@@ -288,7 +289,7 @@ is at least `wsrep_local_cached_downto` of a donor, and the UUIDs are equal.
 
 A larger `gcache.size` costs disk space only. Think of the time a node reboot or an upgrade step takes, times your write rate.";
 
-    HALF_COPY = "MDB251", Error, "A data directory is an incomplete copy",
+    INCOMPLETE_COPY = "MDB251", Error, "A data directory is an incomplete copy",
     "The files show a state transfer that was interrupted: a 0-byte `grastate.dat`, or marks such as `sst_in_progress` or `.sst`, and no \
 transfer is running. The data may be incomplete, whatever the files report: such a directory reported exactly the donor's position and \
 exit code 0 when asked with `--wsrep-recover` (10.11).
@@ -311,14 +312,14 @@ while the file was written. The file holds no data, only the member list of the 
 If there is a primary component, `kubectl mariadb rebuild POD` replaces the data of the member by a full state transfer (SST). If there is \
 none, `kubectl mariadb galera recover NAME` recovers the cluster. Make room on the volume first if it is full.";
 
-    SAFE_TWICE = "MDB254", Error, "More than one member claims to be safe to bootstrap",
+    SEVERAL_SAFE_TO_BOOTSTRAP = "MDB254", Error, "More than one member claims to be safe to bootstrap",
     "Two or more data directories have `safe_to_bootstrap: 1`, and no member is Primary. Only the last member of a planned stop, or the \
 only member of its component, gets this flag, so at least one of them was forced or edited, or there was a split brain.
 
 Ignore the flag. `kubectl mariadb galera grastate NAME` compares UUIDs and positions. After a split brain equal positions do not prove \
 equal rows: compare the data before you delete one of them.";
 
-    HISTORIES_ON_DISK = "MDB255", Error, "The data directories have different state UUIDs",
+    STATE_UUIDS_DIFFER = "MDB255", Error, "The data directories have different state UUIDs",
     "`grastate.dat` of the members names different, non-zero UUIDs. Their positions cannot be compared: a higher number means nothing. \
 When a member with one UUID joins a cluster with another, its whole data directory is replaced without a warning; a database that existed \
 only there vanished (10.11).
@@ -326,7 +327,7 @@ only there vanished (10.11).
 Do not start the member that differs before you have checked its data. A volume left over from an older cluster of the same name is \
 harmless; a second cluster that accepted writes is not.";
 
-    AHEAD = "MDB256", Error, "A member that is down is ahead of the cluster",
+    STOPPED_MEMBER_AHEAD = "MDB256", Error, "A member that is down is ahead of the cluster",
     "The position saved on this pod is higher than what the primary component has committed, on the same history: it has transactions that \
 the cluster lacks. The wrong member was bootstrapped.
 
@@ -346,7 +347,7 @@ graceful shutdown. If its servers were killed, run `kubectl mariadb rebuild POD`
 To keep the data of the primary component, save what only the member that is ahead has, and start the StatefulSet again as it was: that \
 member then receives an SST.";
 
-    DISTRUSTED = "MDB257", Error, "A data directory is marked as not to be trusted",
+    UNTRUSTED_DIRECTORY = "MDB257", Error, "A data directory is marked as not to be trusted",
     "`grastate.dat` of this member has a zero UUID, and its server does not run. Galera writes it when the data may be wrong: the member \
 was voted out (MDB213), it aborted because it was ahead of the group, a state transfer over old data was interrupted, or it belonged to a \
 cluster with a zero UUID (MDB207).

@@ -117,7 +117,7 @@ a SIGKILL, 134 or 139 a crash of the server.
 
 The status counters of this server started at zero again, so do not compare its averages and sums with those of the others.";
 
-    NOT_READY_SERVES = "MDB117", Warning, "A pod is not Ready, although its server is healthy",
+    HEALTHY_BUT_NOT_READY = "MDB117", Warning, "A pod is not Ready, although its server is healthy",
     "The server responds to SQL and is healthy, but the pod is not Ready: Services send it no clients, and a rollout or an ordered start \
 waits for it.
 
@@ -134,7 +134,7 @@ Clients of the Service get error 1047 or hang on this pod. Use a probe that read
 `wsrep_local_state` = 4, or `healthcheck.sh --galera_online` of the official image. Another finding shows why the server does not serve \
 clients.";
 
-    STARTS_LONG = "MDB119", Error, "A server has been starting for more than ten minutes",
+    SLOW_START = "MDB119", Error, "A server has been starting for more than ten minutes",
     "The container has been running for more than ten minutes and its server still does not respond to SQL. No file shows that it receives \
 a state transfer. It is in a very long recovery, waits for something in its start script, or hangs.
 
@@ -296,7 +296,7 @@ max_connections = N` raises the limit at once, until the next start; each connec
 Usually the setting is left from an initialisation, or from a configuration for a single machine. Remove it from the configuration \
 (ConfigMap, arguments) or set `bind_address=0.0.0.0`, and restart the server: `kubectl mariadb restart NAME`.";
 
-    TAKES_NO_WRITES = "MDB142", Error, "A server accepts no writes because of a setting",
+    REJECTS_WRITES = "MDB142", Error, "A server accepts no writes because of a setting",
     "Clients can connect and read, and every write fails. `innodb_force_recovery` from 4 on and `innodb_read_only` make InnoDB read-only; \
 `tx_read_only` makes transactions read-only unless the client asks for another kind. `read_only` on all members of a Galera cluster is left from \
 maintenance, or from the configuration of a replica: `SET GLOBAL read_only = OFF` on each.

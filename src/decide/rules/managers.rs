@@ -1,5 +1,5 @@
-//! `MDB5xx`: mariadb-operator: its settings and its status, compared with the servers. Seen on mariadb-operator 25.10.4 unless a text
-//! says otherwise.
+//! `MDB5xx`: mariadb-operator: its settings and its status, compared with the servers. Seen on
+//! mariadb-operator 25.10.4 unless a text says otherwise.
 
 rules! {
     SUSPENDED = "MDB501", Warning, "The operator is suspended: no failover, no recovery",
@@ -36,14 +36,14 @@ does none of its later steps: no updates, no Service changes, no replication rep
 running pods. `kubectl mariadb pvc prune NAME` then deletes the volumes of pods that no longer exist, if they have nothing that the \
 cluster lacks. `InitError`: the PVCs of a new cluster exist already. `ReplicaRecoverError`: see the backup that the rebuild is made from.";
 
-    FORCE_LEFT = "MDB505", Error, "A forced bootstrap is left in the object: the next crash can lose data",
+    FORCED_BOOTSTRAP_LEFT = "MDB505", Error, "A forced bootstrap is left in the object: the next crash can lose data",
     "`galera.recovery.forceClusterBootstrapInPod` is set while the cluster runs. Now it does nothing. At the next total crash the operator \
 bootstraps from that pod without comparing positions, whatever the others have committed since: acknowledged rows that this pod lacks are \
 gone, under a new state UUID, with Ready True and without an event. This was reproduced. The operator never clears the field.
 
 Remove it now.";
 
-    FORCE_WAITS = "MDB506", Warning, "The operator bootstraps from a pod that was chosen by hand",
+    FORCED_BOOTSTRAP_PENDING = "MDB506", Warning, "The operator bootstraps from a pod that was chosen by hand",
     "The operator is recovering the cluster, and `galera.recovery.forceClusterBootstrapInPod` names the pod to bootstrap from. It reads no \
 positions and compares nothing: what only other pods have is lost.
 
@@ -58,7 +58,7 @@ the others one after the other, and waits until all are Ready. Three small membe
 Do not bootstrap by hand at the same time. It needs every ordinal: one pod that cannot be scheduled stops the recovery, and after 10 \
 minutes it starts again from the beginning. `status.galeraRecovery` is kept after a success, so it proves nothing by itself.";
 
-    READY_LIES = "MDB508", Warning, "The operator shows Ready, although the servers have errors",
+    MISLEADING_READY = "MDB508", Warning, "The operator shows Ready, although the servers have errors",
     "The condition Ready of the `MariaDB` object is True, but this check of the servers found an error. The operator checks readiness of \
 pods and the size of a Galera cluster, and does not refresh Ready in several of its steps: it does not see a split brain, a cluster of one \
 member of three, or a replica that replicates from the wrong server.
@@ -91,7 +91,7 @@ The message of Ready and the other findings name the replica: usually one that r
 stopped. To cancel the switchover, set `primary.podIndex` back to the current primary. If a rollout requested it, it requests it again at \
 once: first suspend the operator, or set the update strategy to `OnDelete`.";
 
-    PRIMARY_WANTED = "MDB513", Warning, "A switchover of the operator is pending",
+    SWITCHOVER_PENDING = "MDB513", Warning, "A switchover of the operator is pending",
     "`primary.podIndex` of the object differs from `status.currentPrimaryPodIndex`, and no switchover is in progress. It starts as soon as \
 the operator's other steps allow it; if the operator is suspended, at the moment it is resumed.
 
@@ -127,7 +127,7 @@ its earlier steps succeed, and its update strategy is not `Never` (then a scale-
 
 Never scale the StatefulSet itself: the operator reverts that.";
 
-    LEFT_CLAIM = "MDB519", Warning, "A PVC of an earlier scale-out is left and can block the next one",
+    LEFTOVER_BACKUP_CLAIM = "MDB519", Warning, "A PVC of an earlier scale-out is left and can block the next one",
     "The operator's temporary backup for new or rebuilt replicas leaves its PVC behind (`-pb-scaleout`, `-pb-recovery`). The next one uses \
 it again. On node-local storage it is bound to one node, and the next backup may have to run on another: then its pod is never scheduled, \
 and the scale-out waits forever without an error.
@@ -171,7 +171,7 @@ On node-local storage, the usual cause is a PVC `-pb-scaleout` of an earlier sca
 the backup has to run, so the backup's pod is never scheduled. Set `replicas` back to the number of running pods, delete that PVC, and \
 scale out again.";
 
-    NO_SET = "MDB525", Error, "A `MariaDB` object has no StatefulSet: none of its servers runs",
+    NO_STATEFUL_SET = "MDB525", Error, "A `MariaDB` object has no StatefulSet: none of its servers runs",
     "The object exists, but no StatefulSet has its name. The operator creates the StatefulSet only after its first steps for the object \
 have succeeded (secrets, configuration, service account, Services). So if one of them fails, no server runs and there is no pod, and \
 monitoring that counts StatefulSets or pods does not notice that one is missing.
@@ -189,7 +189,7 @@ The message shows the reason: usually credentials, the address or the certificat
 tries again by itself. When it succeeds before the oldest missing log expires (`binlog_expire_logs_seconds`), nothing is missing; \
 otherwise take a new physical backup.";
 
-    MAINTENANCE_SHUTS_OUT = "MDB527", Error, "The operator's maintenance mode blocks clients",
+    MAINTENANCE_BLOCKS_CLIENTS = "MDB527", Error, "The operator's maintenance mode blocks clients",
     "`spec.maintenance` of the `MariaDB` object is enabled with `cordon` (the Services select no pod) or `readOnly` (every server is \
 read-only), so clients cannot connect or cannot write. This was requested in the object.
 
@@ -223,7 +223,7 @@ operator's Deployment or, if that cannot be read, of the operator image in the p
 After each switchover and failover, check `Master_Host` of every replica and `read_only` of every server: `kubectl mariadb status` does \
 that.";
 
-    CERTIFICATE_ENDS = "MDB541", Warning, "The servers' certificate expires soon",
+    CERTIFICATE_EXPIRING = "MDB541", Warning, "The servers' certificate expires soon",
     "The certificate of the servers expires within two weeks, or is in the last third of a shorter validity. If mariadb-operator or \
 cert-manager issues it, it should have been renewed long before; something prevents that (the operator is suspended or stuck in an earlier \
 step, or an issuer does not respond). The operator's renewal restarts the pods, one after the other.
@@ -231,7 +231,7 @@ step, or an issuer does not respond). The operator's renewal restarts the pods, 
 If you issue the certificate yourself, put the new one into its Secret, and let each server read it with `FLUSH SSL` or a restart. The \
 dates shown are those of the file. A running server uses the certificate that was there when it started or when `FLUSH SSL` was last run.";
 
-    CERTIFICATE_ENDED = "MDB542", Error, "The servers' certificate has expired",
+    CERTIFICATE_EXPIRED = "MDB542", Error, "The servers' certificate has expired",
     "The certificate of the servers is no longer valid. Clients that check it cannot connect; replication, state transfers and an \
 operator's own connections that use TLS fail at their next attempt. Existing connections continue.
 

@@ -9,7 +9,7 @@ its lock. While an operation in it is unfinished, no other one can start: each w
 stop`. If not, complete it with `operation resume`, or revert it with `operation abort`. If neither is possible, `operation abort \
 --give-up` removes the lock, changes nothing else, and prints how to finish by hand.";
 
-    OWNED = "MDB702", Error, "The StatefulSet has a controller that cannot be paused",
+    UNPAUSABLE_CONTROLLER = "MDB702", Error, "The StatefulSet has a controller that cannot be paused",
     "The StatefulSet has an owner, so a controller writes it. That controller would revert each step within a second or, worse, only part \
 of it. Such a StatefulSet is changed through the object that owns it.
 
@@ -30,11 +30,11 @@ cluster anyway: each new member needs a copy of the data from another one.
 
 Pause it with the command that is printed, and run the command again.";
 
-    GOING = "MDB705", Error, "The StatefulSet is being deleted",
+    SET_BEING_DELETED = "MDB705", Error, "The StatefulSet is being deleted",
     "The StatefulSet has a deletion timestamp: Kubernetes is deleting it, and its pods with it. No operation starts on it. The PVCs stay, \
 unless the retention policy says `whenDeleted: Delete`. If you create a StatefulSet with the same name, it uses them again.";
 
-    BOOTSTRAPS = "MDB706", Error, "The pod template bootstraps a new cluster at every start",
+    TEMPLATE_BOOTSTRAPS = "MDB706", Error, "The pod template bootstraps a new cluster at every start",
     "The command, the arguments or the environment of the pod template contain a bootstrap switch: `--wsrep-new-cluster`, a `gcomm://` \
 address without members, or a variable with the same effect. All pods share the template, so every container that restarts would bootstrap \
 a second cluster beside the first one, with the same name and data that diverges.
@@ -63,14 +63,14 @@ with `kubernetes.io/hostname`); on another node it would start with an empty dat
 this way: move their data to local PersistentVolumes, which do that. The other operations read data directories through \
 PersistentVolumeClaims.";
 
-    CLAIM_GOING = "MDB709", Error, "A PVC is being deleted while its pod exists",
+    CLAIM_BEING_DELETED = "MDB709", Error, "A PVC is being deleted while its pod exists",
     "The PVC was deleted. Kubernetes keeps it as long as the pod exists, and then deletes it, usually with the data. Stopping the pod \
 would complete the deletion. Nothing is stopped.
 
 Make another good copy first: all other members Synced or caught up, a backup taken, and the reclaim policy of the PersistentVolume set to \
 `Retain`.";
 
-    NOT_THIS_KIND = "MDB710", Error, "The command does not support this kind of cluster",
+    UNSUPPORTED_TOPOLOGY = "MDB710", Error, "The command does not support this kind of cluster",
     "The order in which members stop and start protects their data, and it depends on the kind of cluster. So each command supports \
 certain kinds, and refuses the others before it changes anything. The refusal says what does not fit, and prints another command if there \
 is one. Ordinals above 8 are not supported.
@@ -78,7 +78,7 @@ is one. Ordinals above 8 are not supported.
 `stop` and `start` are for Galera clusters. A single server has no order: scale it to 0 and back. For GTID replication, stop the replicas \
 before the primary, and start the primary first: by hand, one at a time.";
 
-    NOT_WHOLE = "MDB711", Error, "The cluster is not healthy, so it is not stopped",
+    UNHEALTHY_FOR_STOP = "MDB711", Error, "The cluster is not healthy, so it is not stopped",
     "A planned stop ends with one member that has all data. That is certain only if all members are Synced in one primary component before \
 the first one stops, and no other node is in the group. A member that is behind, partitioned, or in another component may otherwise stop \
 last, or have rows that the last one lacks.
@@ -93,14 +93,14 @@ controller has changed it. Nothing was overwritten, and no further step is taken
 `operation resume` reads the cluster again and shows what it would do now. `operation abort` reverts what is still as this operation wrote \
 it, and leaves the rest as it is.";
 
-    NOT_LAST = "MDB713", Error, "The member that stopped last may not have all data",
+    LAST_MEMBER_UNVERIFIED = "MDB713", Error, "The member that stopped last may not have all data",
     "After the stop, the state files of all members were read. The member that stopped last should have the highest position of a single \
 history, a known seqno, `safe_to_bootstrap: 1` and no `gvwstate.dat`. It does not, so starting it first could lose rows.
 
 No row is lost yet: all volumes are as the servers left them. Compare the positions with `kubectl mariadb galera grastate` before any \
 member is started.";
 
-    NO_RECORD = "MDB714", Error, "It is unknown how the cluster was stopped",
+    NO_STOP_RECORD = "MDB714", Error, "It is unknown how the cluster was stopped",
     "`start` begins with exactly the member that stopped last. It knows that member from the record that `stop` writes to the ConfigMap \
 `kubectl-mariadb.NAME`. There is no such record, so the cluster was stopped in another way, or the record was deleted.
 
@@ -130,14 +130,14 @@ stopped at once.
 Check the start script, the address list of the members, and the network between the pods. Then continue with `operation resume`. What \
 that member wrote in the few seconds in which it ran is only in its data directory.";
 
-    NO_RETURN = "MDB718", Error, "The operation cannot be undone any more",
+    IRREVERSIBLE = "MDB718", Error, "The operation cannot be undone any more",
     "Each operation has an irreversible step. When the last member has stopped, or the first one has started, the previous state cannot be \
 restored by resetting fields. `operation show` names that step.
 
 Complete the operation with `operation resume`. The opposite command then leads back: `start` after `stop`. If it cannot be completed, \
 `operation abort --give-up` removes the lock, changes nothing else, and prints how to finish by hand.";
 
-    OTHER_PLAN = "MDB719", Error, "The remaining steps are not the ones that were confirmed",
+    PLAN_CHANGED = "MDB719", Error, "The remaining steps are not the ones that were confirmed",
     "The cluster has changed, and now requires other steps than those that were shown and confirmed. No step is taken without \
 confirmation.
 
@@ -149,7 +149,7 @@ continued the operation with `operation resume` or `operation abort`. This progr
 
 `kubectl mariadb operation show NAME` shows who runs the operation now, and its current step.";
 
-    HELD = "MDB721", Error, "Another client is running this operation",
+    RUN_BY_OTHER_CLIENT = "MDB721", Error, "Another client is running this operation",
     "The heartbeat in the journal is being renewed, so another run of this program is working on the operation. There must never be two: \
 each would take the other's steps for changes from outside.
 
@@ -191,7 +191,7 @@ bootstrap` with `--accept-data-loss` and the words for that volume.";
 was voted out, has left for good, or has another history. `kubectl mariadb rebuild POD` replaces its data by an SST from the others. It \
 first lists what only this member has, because that is lost.";
 
-    NO_SOURCE = "MDB726", Error, "No other member can be the donor",
+    NO_DONOR = "MDB726", Error, "No other member can be the donor",
     "A rebuild deletes the data of one member and copies it again from the others. So the others must be exactly one primary component, \
 with one history, and at least one of them must be Synced and not desynced by hand. They are not. The named member may be the last good \
 copy, or it is unknown whose copy is the right one. Its data is left as it is.
@@ -199,7 +199,7 @@ copy, or it is unknown whose copy is the right one. Its data is left as it is.
 `kubectl mariadb status` shows the state of the others. If no server is Primary, run `kubectl mariadb galera recover NAME` first. After a \
 split brain with several members on each side, choose a side and stop the servers of the other one before you rebuild one of them.";
 
-    NOT_SPARED = "MDB727", Error, "The member cannot be stopped now",
+    CANNOT_STOP_MEMBER = "MDB727", Error, "The member cannot be stopped now",
     "The server of a member stops before it receives its copy. Meanwhile the others must keep the majority, even if it ends without a \
 graceful shutdown. No other member may be down, and no state transfer may be running that this stop would interrupt: two members of a \
 primary component never stop at once. With `OrderedReady`, Kubernetes creates no pod above one that is not Ready: repair that one first. \
@@ -207,21 +207,21 @@ The reasons are listed; most of them pass. A member that is already receiving a 
 
 `kubectl mariadb can-stop POD` does the same check, with a stricter limit for the load of the others.";
 
-    ONLY_HERE = "MDB728", Error, "The member has data that no other member has",
+    HAS_UNIQUE_DATA = "MDB728", Error, "The member has data that no other member has",
     "A rebuild would delete this data for good. The member has another history than the others, or is ahead of them, or is a primary \
 component of its own to which clients write.
 
 Save the data first if you need it: dump it from that server, or copy its volume. Then run the command that is printed. The words that it \
 accepts contain the position, so they fit no other loss. `-y` never implies them.";
 
-    NOT_WHOLE_DATA = "MDB731", Error, "The chosen data directory must not be bootstrapped",
+    UNUSABLE_DIRECTORY = "MDB731", Error, "The chosen data directory must not be bootstrapped",
     "A data directory is never bootstrapped if it is an incomplete copy, if Galera marks it as not to be trusted (zero UUID), or if it has \
 no database or no known position. The position that it reports is not what it contains, and all others would copy it. No flag changes \
 that.
 
 `galera grastate` shows every member. Choose another one, or restore a backup.";
 
-    WOULD_LOSE = "MDB732", Error, "Data that only other members have would be erased",
+    WOULD_LOSE_DATA = "MDB732", Error, "Data that only other members have would be erased",
     "The members that join receive the data of the bootstrap node. This erases write sets, histories and unknown positions that only \
 others have, without a trace. It also erases whatever is on a volume that could not be read: before its server starts again, its data is \
 marked as not to be trusted, and it receives a full state transfer (SST). Positions are an upper bound, because membership changes use up \
@@ -230,14 +230,14 @@ numbers, too.
 Save the data first if you need it: copy those volumes, or dump the data from a server that you start alone on one. Then run the command \
 that is printed. The words that it accepts contain the positions, or name the volume, so they fit no other loss. `-y` never implies them.";
 
-    NOT_TO_ACT = "MDB733", Error, "mariadb-operator would harm the cluster in its present state",
+    UNSAFE_TO_UNSUSPEND = "MDB733", Error, "mariadb-operator would harm the cluster in its present state",
     "When a suspended operator works again, it does everything at once that was requested or that it finds wrong. It starts stopped \
 members in any order, bootstraps a Galera cluster without a primary component by its own choice, changes the number of pods, or uses a \
 forced bootstrap that was left in the object. So correct what is wrong first, with the command that is printed.
 
 Setting `spec.suspend` of the `MariaDB` object to false with kubectl skips this check, and can lose data.";
 
-    NOT_SETTLED = "MDB734", Error, "The cluster is not healthy, so none of its pods is replaced",
+    UNHEALTHY_FOR_RESTART = "MDB734", Error, "The cluster is not healthy, so none of its pods is replaced",
     "A pod is replaced only while all others are healthy: every Galera member Synced in one component; every replica replicating from the \
 primary, caught up and read-only; every pod Ready. Otherwise the restart of a healthy member could end the majority, or take the last good \
 copy away.
@@ -251,7 +251,7 @@ long-term series to the next (10.6, 10.11, 11.4, 11.8, 12.3). A single server an
 
 Upgrade to each series in turn. If you have tested a larger step on a copy of the cluster, add `--allow-lts-skip`.";
 
-    NOT_HELD = "MDB736", Error, "Kubernetes would not hold the other pods back",
+    NO_PARTITION_CONTROL = "MDB736", Error, "Kubernetes would not hold the other pods back",
     "An upgrade uses the partition of a rolling update: pods below it keep their image, even if they are restarted. With the update \
 strategy `OnDelete` there is no partition, and every pod that restarts for any reason gets the newest template. With `maxUnavailable` \
 above 1, Kubernetes stops several pods at once.
@@ -283,7 +283,7 @@ primary's pod by its name, its ordinal or its role, and every replica must repli
 What is missing is listed. Correct it, or make the pod with the lowest ordinal the primary by hand, move the clients to it, and run \
 the command again.";
 
-    UNSAID = "MDB740", Error, "The image or the partition is missing or invalid",
+    IMAGE_OR_PARTITION_INVALID = "MDB740", Error, "The image or the partition is missing or invalid",
     "`--image` names the image that the database container is to run. You can omit it only to continue a rollout that is held by a \
 partition. `--partition` names the lowest ordinal that gets the image: with pods db-0 to db-2, `--partition 2` replaces db-2 alone.";
 
@@ -294,7 +294,7 @@ partition. `--partition` names the lowest ordinal that gets the image: with pods
 A pod whose data a newer series has opened returns to the older version only with an older backup, not with another image. Pods that were \
 not upgraded yet stay as they are, and need nothing.";
 
-    OPENS_ITSELF = "MDB742", Error, "A read-only replica would accept writes after its restart",
+    REPLICA_RESTARTS_WRITABLE = "MDB742", Error, "A read-only replica would accept writes after its restart",
     "Its configuration does not set `read_only`: it is ON only because it was set at runtime. After a restart the replica would accept \
 writes, and what clients write there reaches no other server.
 
@@ -305,7 +305,7 @@ replica at a time, the next one when `kubectl mariadb status` shows that the rep
 
 If the replicas may be writable, make them writable first (`SET GLOBAL read_only=0` on each). Then they are restarted as they are.";
 
-    OUTSTAYED = "MDB743", Error, "A pod did not stop within its grace period",
+    GRACE_PERIOD_EXCEEDED = "MDB743", Error, "A pod did not stop within its grace period",
     "Kubernetes asks a server to stop, and kills it at the end of its pod's grace period (`terminationGracePeriodSeconds`, default 30 s). \
 A server that is killed has to recover at its next start, and a killed Galera member has lost its position. The pod that was replaced \
 still existed at the end of its period. All members are back, but no other pod is replaced until you resume: the next ones would probably \
@@ -338,7 +338,7 @@ is, and `replicas: 0` alone lets several stop at once.
 `kubectl mariadb stop NAME` stops the members in order, verifies that the last one has all data, and records it. `kubectl mariadb start \
 NAME` starts exactly that one first.";
 
-    OTHER_NUMBER = "MDB747", Error, "The StatefulSet has another number of replicas than expected",
+    REPLICAS_MISMATCH = "MDB747", Error, "The StatefulSet has another number of replicas than expected",
     "`--current-replicas` says how many replicas there must be now, as with `kubectl scale`. The number has been changed since the command \
 was written. Nothing is changed.
 
@@ -347,7 +347,7 @@ Check the cluster, and run the command again with the current number, or without
 `--replicas` of `galera recover` and `galera bootstrap` is only for a StatefulSet that is scaled to 0. Any other one shows itself how many \
 members it has.";
 
-    NOT_SCALED = "MDB748", Error, "This cluster cannot be scaled by changing the number of pods",
+    NOT_SCALABLE = "MDB748", Error, "This cluster cannot be scaled by changing the number of pods",
     "A single server, or servers that do not replicate from each other, share no data. One more pod would be an empty, writable database \
 beside the first, and clients that reach it through the same Service would write there. One pod less would remove rows that no other \
 server has. Members above ordinal 8 are not supported either.
@@ -411,7 +411,7 @@ takes itself for the first one. Clients that reach it write rows that the other 
 Correct the start program, and keep clients away from this pod. What was written there meanwhile is only in its data directory: read it \
 before you run `kubectl mariadb rebuild POD`, which replaces it by a copy from the others. Then continue with `operation resume`.";
 
-    SAFE_WAY_CLOSED = "MDB774", Error, "mariadb-operator would not scale safely now",
+    OPERATOR_BUSY = "MDB774", Error, "mariadb-operator would not scale safely now",
     "mariadb-operator adds a replica safely only while nothing else is in progress: every pod Ready, no rollout, switchover, recovery, \
 restore or expansion, and its object not suspended. It does not wait for that. If `spec.replicas` changes at another moment, it lets the \
 StatefulSet grow at once, and the new server starts on an empty data directory. So this command changes the number by one each time, and \
@@ -437,7 +437,7 @@ Create a `PhysicalBackup` that never runs by itself (`spec.schedule: {cron: '0 3
 of the cluster, `spec.storage` that every node can reach, preferably S3), name it in the object (`bootstrapFrom: \
 {physicalBackupTemplateRef: {name: NAME}}`), and run the command again.";
 
-    LEFT_OF_OPERATOR = "MDB777", Error, "Left-over objects would stop mariadb-operator from adding a replica",
+    OPERATOR_LEFTOVERS = "MDB777", Error, "Left-over objects would stop mariadb-operator from adding a replica",
     "mariadb-operator adds no replica if a PVC of its ordinal exists, and every scale-in leaves one: the operator then ends in \
 ScaleOutError. Objects of an earlier scale-out are in the way, too: the `PhysicalBackup` NAME-pb-scaleout and the PVC of that name. The \
 operator would restore the old backup, and on local disks the PVC ties the next backup's pod to one node forever.
@@ -445,7 +445,7 @@ operator would restore the old backup, and on local disks the PVC ties the next 
 `kubectl mariadb pvc prune NAME` shows what volumes of earlier replicas contain, and deletes them. What is left of a backup has nothing \
 that the cluster lacks; the commands that are printed delete it.";
 
-    CLIENTS_LED = "MDB778", Error, "Clients cannot be kept away from the bootstrap node alone",
+    CANNOT_HOLD_TRAFFIC = "MDB778", Error, "Clients cannot be kept away from the bootstrap node alone",
     "With --hold-traffic, the pod that bootstraps the cluster never becomes Ready, so no Service sends clients to it until you have \
 checked its data. The other members must still find it through the StatefulSet's own Service (`spec.serviceName`), which must publish \
 addresses of pods that are not Ready (`publishNotReadyAddresses: true`). No Service for clients may do that.

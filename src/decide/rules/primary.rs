@@ -1,4 +1,5 @@
-//! `MDB792` to `MDB802`, and from `MDB810`: why the primary is not moved, or a replica not rebuilt.
+//! `MDB792` to `MDB802`, and from `MDB810`: why a switchover, a failover or the rebuild of a
+//! replica is refused.
 
 rules! {
     OTHER_PRIMARY = "MDB792", Error, "Another server is the primary than expected",
@@ -7,7 +8,7 @@ failover or another person may have moved it since. Nothing was changed.
 
 `kubectl mariadb status` shows which server is the primary. Decide again.";
 
-    NOT_IN_STEP = "MDB793", Error, "Not every replica has caught up with the primary",
+    REPLICAS_BEHIND = "MDB793", Error, "Not every replica has caught up with the primary",
     "Before a switchover, every server in a Ready pod must respond, and every replica must replicate from the primary and be no further behind than \
 `--max-lag` (1 s). While the primary is read-only, no client can write until the replicas have applied everything, so a replica that is \
 behind would make that time longer.
@@ -15,7 +16,7 @@ behind would make that time longer.
 `kubectl mariadb status` shows what is wrong with which server. A large transaction may also hold a replica up for a moment: then run the \
 command again.";
 
-    CANNOT_LEAD = "MDB794", Error, "No replica can become the primary",
+    NO_PROMOTABLE_REPLICA = "MDB794", Error, "No replica can become the primary",
     "The new primary must have exactly the data of the old one: one source, no filter, no delay, no skipped errors and no transactions of \
 its own. Without mariadb-operator it must also log what it replicates (`log_bin` and `log_slave_updates`, which require a restart), and its \
 binary log must go back to the position of every delayed replica. All replicas must be read-only and replicate by GTID. The old primary must \
@@ -24,7 +25,7 @@ start read-only, so that it stays a replica after a restart.
 The reasons are listed, with the statements that correct them at runtime. A replica by file and position can change to GTID when it has \
 applied at least one transaction and, if the primary is down, its whole relay log. Or name another server with `--to`.";
 
-    CLIENTS_STAY = "MDB795", Error, "Clients would not reach the new primary",
+    CLIENTS_NOT_REROUTED = "MDB795", Error, "Clients would not reach the new primary",
     "A switchover also moves the clients: it changes every Service that selects the pod of the old primary by the label \
 `statefulset.kubernetes.io/pod-name` or `apps.kubernetes.io/pod-index`, and moves a label such as `role=primary` that a Service selects. \
 There is no such Service, so clients find the primary by other means: by the DNS name of its pod, \
@@ -65,7 +66,7 @@ network partition; or its data is deleted with its pod.
 Bring that server back first, or choose the better replica, if you can. Otherwise run the command that is printed: what you accept names pods \
 and positions, so that it fits no other loss. `-y` never implies it.";
 
-    STRAYED = "MDB800", Error, "A server cannot replicate from the primary: its data differs",
+    SERVER_DIVERGED = "MDB800", Error, "A server cannot replicate from the primary: its data differs",
     "The server has transactions that the primary does not have, or no GTID position. That happens when a primary fails before a replica \
 has received everything, or when clients write to a replica. Replication would stop at the first row that differs, or would leave the \
 difference there without an error. The same holds if the binary log of the primary does not go back to the position of the server.
@@ -73,14 +74,14 @@ difference there without an error. The same holds if the binary log of the prima
 If you need the transactions that only this server has, save them: `kubectl mariadb backup errant POD --to FILE`. Then \
 replace its data by a copy: `kubectl mariadb rebuild POD`.";
 
-    OPERATOR_STAYS = "MDB801", Error, "mariadb-operator cannot do a switchover now",
+    OPERATOR_CANNOT_SWITCH = "MDB801", Error, "mariadb-operator cannot do a switchover now",
     "On a cluster of mariadb-operator, the operator does the switchover. It does none while it is suspended for the cluster, or if \
 MaxScale does it. While it changes the cluster in another way (an update, a restore, a recovery, a resized volume), its switchover can \
 stop halfway, with the primary read-only.
 
 The reason is listed. Wait until the operator has finished, or run the command that is printed, then run this one again.";
 
-    REPLICA_STAYS = "MDB802", Error, "The replica cannot be rebuilt now",
+    CANNOT_REBUILD_REPLICA = "MDB802", Error, "The replica cannot be rebuilt now",
     "`rebuild` gives a replica a new copy of the data. The copy comes from another replica, or from the primary if there is none, by \
 `mariadb-backup` from pod to pod. Until the copy is complete, the old data stays on the volume as well, so the volume needs \
 free space for both. Then the server stops, the copy replaces the old data, and the server starts again.

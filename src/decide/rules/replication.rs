@@ -1,4 +1,5 @@
-//! `MDB3xx`: GTID replication. Roles come from SQL. Seen on MariaDB 10.11.19 and 11.8.6 unless a text says otherwise.
+//! `MDB3xx`: GTID replication. Roles come from SQL. Seen on MariaDB 10.11.19 and 11.8.6 unless a
+//! text says otherwise.
 
 rules! {
     NO_PRIMARY = "MDB301", Error, "No primary: no server accepts writes",
@@ -162,7 +163,7 @@ connected, the name or a Service led to a different server. The connection stays
 `STOP SLAVE IO_THREAD; START SLAVE IO_THREAD` makes it connect again. Use the pod's own DNS name as source, not a Service that moves. Two \
 servers with the same or a changed `server_id` also look like this.";
 
-    RING = "MDB339", Warning, "The primary itself replicates from a server of this StatefulSet",
+    PRIMARY_HAS_SOURCE = "MDB339", Warning, "The primary itself replicates from a server of this StatefulSet",
     "The server that others replicate from, and that accepts writes, is itself a replica of a pod of this StatefulSet: a ring. It is left \
 from an unfinished switchover, or is intentional multi-primary replication. A transaction can return to the server where it was made, and \
 it is unclear which server has the correct data.
@@ -176,7 +177,7 @@ its own.
 
 The domain may come from an earlier source or from `gtid_domain_id` settings that differ. Do not promote it before this is clear.";
 
-    EMPTIED = "MDB356", Error, "The primary has lost transactions that it wrote",
+    PRIMARY_LOST_DATA = "MDB356", Error, "The primary has lost transactions that it wrote",
     "Replicas have transactions with the server id of the primary that the primary itself does not have. Its volume was lost, replaced or \
 restored from an old snapshot, and its start script may have created an empty database there. The replicas have the good data: do not rebuild \
 them.
@@ -264,7 +265,7 @@ promoted, and cannot be the source of a copy.
 Compare its rows: `kubectl mariadb sql --on all -e 'CHECKSUM TABLE …'`. If they differ, run `kubectl mariadb rebuild POD`. Then remove the \
 setting from the configuration and restart the replica: `slave_skip_errors` cannot be changed at runtime.";
 
-    CIRCLE = "MDB353", Warning, "Writable servers replicate in a ring",
+    WRITABLE_RING = "MDB353", Warning, "Writable servers replicate in a ring",
     "Each of these servers accepts writes and replicates from the next one, and the last from the first: multi-primary replication. Every \
 write reaches every server as long as all links run. Two servers that change the same row at the same time end up with different rows or \
 with a stopped replica, and when one server fails, the others no longer get everything.

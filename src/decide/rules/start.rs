@@ -1,4 +1,5 @@
-//! `MDB165` to `MDB184`: why a server does not start, by its log. All but the last are reasons of other findings.
+//! `MDB165` to `MDB184`: why a server does not start, according to its log. All but the last appear
+//! as the cause of another finding.
 
 rules! {
     DATA_NOT_WRITABLE = "MDB165", Error, "The server has no permission to write its data directory",

@@ -1,7 +1,7 @@
-//! 7xx: why a command leaves a volume as it is, or cannot use it.
+//! `MDB7xx`: why a command leaves a volume unchanged, or cannot use it.
 
 rules! {
-    VOLUME_STAYS = "MDB729", Error, "The volume is not lost, or it would not be replaced",
+    VOLUME_NOT_REPLACEABLE = "MDB729", Error, "The volume is not lost, or it would not be replaced",
     "`--new-volume` deletes the PVC and, with most storage classes, the data. It is for a volume on the disk of a node that is gone: the \
 Node object no longer exists, or has the taint `node.kubernetes.io/out-of-service`. A volume that can still be mounted is kept: run \
 `rebuild` without `--new-volume`, and the member receives its copy there.
@@ -9,7 +9,7 @@ Node object no longer exists, or has the taint `node.kubernetes.io/out-of-servic
 A PVC whose storage class has no provisioner is not deleted either, because nothing would create the next volume. Create a \
 PersistentVolume first, then delete PVC and pod by hand.";
 
-    NODE_AWAY = "MDB730", Error, "The node with the member's volume is not available",
+    NODE_UNAVAILABLE = "MDB730", Error, "The node with the member's volume is not available",
     "The data is on the disk of a node that is gone or does not respond. If the node is gone for good, the member needs a new volume for \
 its copy. A node that does not respond is not proven to be gone: it may be back in a minute, and its server may still run.
 
@@ -53,21 +53,21 @@ Read those rows from that volume (mount the PVC in a pod of its own, and start a
 cluster, and delete the PVC by hand. Or find out why the cluster runs without them: it may have been bootstrapped from a member that was \
 behind.";
 
-    NOT_AS_WANTED = "MDB755", Error, "The desired number of members does not run, so no volume counts as left over",
+    DESIRED_MEMBERS_NOT_RUNNING = "MDB755", Error, "The desired number of members does not run, so no volume counts as left over",
     "A volume is left over if the StatefulSet no longer has its ordinal. That is unknown while the cluster is stopped or scaled to 0, \
 while Kubernetes has not acted on the last change of the StatefulSet, or while `spec.replicas` of the `MariaDB` object is higher than the \
 number of members: the volumes may be the only data there is, or be needed in the next minute.
 
 Start the cluster, or wait until the change is complete, and run the command again.";
 
-    SURVIVORS_UNWELL = "MDB756", Error, "The remaining members are not all healthy, so no left-over volume is deleted",
+    MEMBERS_UNHEALTHY = "MDB756", Error, "The remaining members are not all healthy, so no left-over volume is deleted",
     "A left-over volume may be deleted if the members have all of its data. Two checks 8 s apart must show that: every member responds, is \
 Ready and, with Galera, Synced in one primary component without other nodes, and `status` reports no error. While a member is down, a \
 left-over volume may be the best copy there is.
 
 Repair the cluster first. What is wrong with it is listed.";
 
-    VOLUMES_STAY = "MDB757", Error, "No left-over volume can be deleted",
+    NO_DELETABLE_VOLUME = "MDB757", Error, "No left-over volume can be deleted",
     "A helper pod read each volume, and there is a reason to keep each of them: its position is unknown, it has another history, it is \
 ahead of the members, or a pod mounts it. The files of a killed Galera member contain no seqno, and those of a killed replica no GTIDs \
 (one that stops cleanly writes them beside its binary log). Deleting such a volume may delete rows that no other server has, for example \
@@ -76,7 +76,7 @@ the last trace of a split brain.
 Save the data first if you need it: take a VolumeSnapshot, or a dump from a server that you start alone on a copy. Then run the command \
 that is printed. The words that it accepts contain the PVC and its position, so they fit no other loss. `-y` never implies them.";
 
-    CLASS_EXPANDS_NOT = "MDB758", Error, "The storage class does not allow volume expansion",
+    CLASS_NOT_EXPANDABLE = "MDB758", Error, "The storage class does not allow volume expansion",
     "Kubernetes accepts a larger request for a PVC only if its StorageClass has `allowVolumeExpansion: true`, and the storage driver must \
 support it. If the driver does, an administrator can enable it on the class. It then applies to existing PVCs, too.
 
@@ -96,7 +96,7 @@ creates it again with the larger template. A PVC that was expanded in another wa
 The command that is printed raises it. This cannot be undone: the webhook refuses a smaller size. With a storage class that does not allow \
 expansion, the operator fails forever. Failover and recovery wait until the expansion is complete.";
 
-    CLAIM_UNFIT = "MDB761", Error, "A PVC cannot be expanded now",
+    CLAIM_NOT_EXPANDABLE = "MDB761", Error, "A PVC cannot be expanded now",
     "Before anything changes, every PVC of the cluster's members must exist, be bound to a volume, have a storage class, not be marked for \
 deletion, and have no failed earlier expansion. Otherwise the command would end halfway, with volumes of different sizes.";
 

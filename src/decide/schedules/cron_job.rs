@@ -2,47 +2,51 @@
 
 use serde_json::{Value, json};
 
-use super::login::{job_login, literal_variable};
+use super::login::{build_job_login, literal_variable};
 use super::plan::{ScheduleManifests, object_metadata, schedule_labels};
-use super::request::{LogObstacle, LogSchedule, ScheduleError, ScheduleRequest, ScheduleStorage};
-use crate::decide::helper::variables::list;
-use crate::decide::helper::{BACKUPS, Template, without_sidecars};
+use super::request::{
+    BinlogCopySchedule, BinlogObstacle, ScheduleError, ScheduleRequest, ScheduleStorage,
+};
+use crate::decide::helper::variables::array_items;
+use crate::decide::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_sidecars};
 use crate::model::cron::Cron;
 use crate::model::operator::BackupKind;
 use crate::model::retention::Retention;
-use crate::model::schedule::{LOGS_ANNOTATION, STORAGE_ANNOTATION};
+use crate::model::schedule::{COPIES_LOGS_ANNOTATION, STORAGE_ANNOTATION};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
-const SCRIPT: &str = include_str!("backup.sh");
+const BACKUP_SCRIPT: &str = include_str!("backup.sh");
 const SCRIPT_FOLDER: &str = "/kubectl-mariadb/script";
-const JOB_CONTAINER: &str = "backup";
+const JOB_CONTAINER_NAME: &str = "backup";
 
 const DEFAULT_LOGS_CRON: &str = "*/5 * * * *";
 const DEFAULT_SQL_PORT: u64 = 3306;
 
-/// A Job that hangs would prevent all later ones.
+/// The time limit for a backup Job. A Job that hangs would prevent all later ones.
 const BACKUP_DEADLINE_SECONDS: u32 = 12 * 3600;
 const LOGS_DEADLINE_SECONDS: u32 = 3600;
 
-/// The ConfigMap with the script, and the CronJobs.
+/// Builds the ConfigMap with the script, and the CronJobs.
 ///
 /// # Errors
-/// A CronJob cannot do what is requested, or could not reach the servers.
+/// If a CronJob cannot do what is requested, or could not reach the servers.
 pub fn cron_job_manifests(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
-    template: Template<'_>,
+    template: HelperBuilder<'_>,
 ) -> Result<ScheduleManifests, ScheduleError> {
     if request.kind == BackupKind::Physical {
         return Err(ScheduleError::PhysicalWithoutOperator);
     }
 
     let mut notes = Vec::new();
-    let logs_cron = match (&request.logs, log_obstacle(snapshot)) {
-        (Some(LogSchedule::Never), _) => None,
-        (Some(LogSchedule::At(_)), Some(obstacle)) => return Err(ScheduleError::NoLogs(obstacle)),
-        (Some(LogSchedule::At(cron)), None) => Some(cron.clone()),
+    let logs_cron = match (&request.log_schedule, find_binlog_obstacle(snapshot)) {
+        (Some(BinlogCopySchedule::Never), _) => None,
+        (Some(BinlogCopySchedule::OnCron(_)), Some(obstacle)) => {
+            return Err(ScheduleError::CannotCopyLogs(obstacle));
+        }
+        (Some(BinlogCopySchedule::OnCron(cron)), None) => Some(cron.clone()),
         (None, Some(obstacle)) => {
             notes.push(format!(
                 "Only the times of the backups can be restored. Binary logs are not copied, because {obstacle}."
@@ -55,10 +59,13 @@ pub fn cron_job_manifests(
     let builder = CronJobBuilder {
         request,
         snapshot,
-        pod: pod_spec(request, snapshot, template, logs_cron.is_some())?,
+        base_pod_spec: build_job_pod_spec(request, snapshot, template, logs_cron.is_some())?,
     };
-    let mut objects = vec![builder.script(), builder.backup_cron_job()];
-    objects.extend(logs_cron.iter().map(|cron| builder.logs_cron_job(cron)));
+    let mut objects = vec![builder.script_config_map(), builder.backup_cron_job()];
+    if let Some(cron) = &logs_cron {
+        objects.push(builder.logs_cron_job(cron));
+    }
+
     Ok(ScheduleManifests {
         objects,
         logs_cron,
@@ -66,27 +73,28 @@ pub fn cron_job_manifests(
     })
 }
 
-/// What is true of all servers that respond.
-fn log_obstacle(snapshot: &Snapshot) -> Option<LogObstacle> {
+/// Returns why binary logs cannot be copied, if every server that responds has such an obstacle.
+fn find_binlog_obstacle(snapshot: &Snapshot) -> Option<BinlogObstacle> {
     let obstacle_of = |server: &Server| match &server.binlog {
-        binlog if !binlog.enabled => Some(LogObstacle::Disabled),
-        binlog if binlog.in_innodb => Some(LogObstacle::InInnodb),
-        binlog if server.galera.is_some() && !binlog.logs_replicated => {
-            Some(LogObstacle::OnlyOwnChanges)
+        binlog if !binlog.is_enabled => Some(BinlogObstacle::Disabled),
+        binlog if binlog.is_in_innodb => Some(BinlogObstacle::InInnodb),
+        binlog if server.galera.is_some() && !binlog.logs_replica_updates => {
+            Some(BinlogObstacle::OnlyOwnChanges)
         }
         _ => None,
     };
+
     let members = snapshot.members.values();
     let servers = members.filter_map(|member| member.server.known().ok());
-    let obstacles: Option<Vec<LogObstacle>> = servers.map(obstacle_of).collect();
+    let obstacles: Option<Vec<BinlogObstacle>> = servers.map(obstacle_of).collect();
     obstacles?.first().copied()
 }
 
 struct CronJobBuilder<'a> {
     request: &'a ScheduleRequest,
     snapshot: &'a Snapshot,
-    /// Without the command of its container.
-    pod: Value,
+    /// The pod spec for the Jobs, without the command of its container.
+    base_pod_spec: Value,
 }
 
 impl CronJobBuilder<'_> {
@@ -94,33 +102,33 @@ impl CronJobBuilder<'_> {
         object_metadata(name, &self.request.name, &self.snapshot.target)
     }
 
-    fn script(&self) -> Value {
+    fn script_config_map(&self) -> Value {
         json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": self.metadata(self.request.name.as_str()),
-            "data": {"backup.sh": SCRIPT},
+            "data": {"backup.sh": BACKUP_SCRIPT},
         })
     }
 
     fn backup_cron_job(&self) -> Value {
         let name = self.request.name.as_str();
-        self.cron_job(name, &self.request.cron, "backup", BACKUP_DEADLINE_SECONDS)
+        self.build_cron_job(name, &self.request.cron, "backup", BACKUP_DEADLINE_SECONDS)
     }
 
     fn logs_cron_job(&self, cron: &Cron) -> Value {
-        let name = self.request.name.of_logs();
-        let mut cron_job = self.cron_job(&name, cron, "logs", LOGS_DEADLINE_SECONDS);
-        cron_job["metadata"]["annotations"][LOGS_ANNOTATION] = json!("true");
+        let name = self.request.name.logs_cron_job_name();
+        let mut cron_job = self.build_cron_job(&name, cron, "logs", LOGS_DEADLINE_SECONDS);
+        cron_job["metadata"]["annotations"][COPIES_LOGS_ANNOTATION] = json!("true");
         cron_job["spec"]["successfulJobsHistoryLimit"] = json!(1);
         cron_job
     }
 
-    fn cron_job(&self, name: &str, cron: &Cron, task: &str, deadline_seconds: u32) -> Value {
-        let mut pod = self.pod.clone();
+    fn build_cron_job(&self, name: &str, cron: &Cron, task: &str, deadline_seconds: u32) -> Value {
+        let mut pod = self.base_pod_spec.clone();
         pod["containers"][0]["command"] = json!(["sh", format!("{SCRIPT_FOLDER}/backup.sh"), task]);
         let labels = schedule_labels(&self.request.name, &self.snapshot.target);
-        let pod_metadata = without_sidecars(labels.clone(), json!({}));
+        let pod_metadata = metadata_without_sidecars(labels.clone(), json!({}));
 
         let mut cron_job = json!({
             "apiVersion": "batch/v1",
@@ -141,6 +149,7 @@ impl CronJobBuilder<'_> {
                 },
             },
         });
+
         cron_job["metadata"]["annotations"][STORAGE_ANNOTATION] =
             json!(self.request.storage.to_string());
         if let Some(zone) = &self.request.time_zone {
@@ -150,35 +159,37 @@ impl CronJobBuilder<'_> {
     }
 }
 
-fn pod_spec(
+fn build_job_pod_spec(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
-    template: Template<'_>,
+    template: HelperBuilder<'_>,
     copies_logs: bool,
 ) -> Result<Value, ScheduleError> {
-    let ScheduleStorage::Claim { name, folder, .. } = &request.storage else {
+    let ScheduleStorage::Pvc { name, folder, .. } = &request.storage else {
         return Err(ScheduleError::BucketWithoutOperator);
     };
-    let server = template
-        .database()
-        .map_err(|_| ScheduleError::NoContainer(template.set.layout.container.clone()))?;
-    let login = job_login(
+    let server_container = template
+        .database_container()
+        .map_err(|_| ScheduleError::NoContainer(template.set.layout.server_container.clone()))?;
+    let login = build_job_login(
         request,
         &template.set.name,
-        &template.template["spec"],
-        server,
+        &template.pod_template["spec"],
+        server_container,
     )?;
 
     let folder = folder.as_ref().map_or_else(
-        || BACKUPS.to_owned(),
-        |folder| format!("{BACKUPS}/{folder}"),
+        || BACKUPS_MOUNT_PATH.to_owned(),
+        |folder| format!("{BACKUPS_MOUNT_PATH}/{folder}"),
     );
-    let mut env = script_settings(request, snapshot, server, &folder)?;
-    env.extend(copies_logs.then(|| literal_variable("COPY_LOGS", "yes")));
+    let mut env = script_variables(request, snapshot, server_container, &folder)?;
+    if copies_logs {
+        env.push(literal_variable("COPY_LOGS", "yes"));
+    }
     env.extend(login.env);
 
     let mut mounts = vec![
-        json!({"name": "backups", "mountPath": BACKUPS}),
+        json!({"name": "backups", "mountPath": BACKUPS_MOUNT_PATH}),
         json!({"name": "backup-script", "mountPath": SCRIPT_FOLDER, "readOnly": true}),
         json!({"name": "backup-tmp", "mountPath": "/tmp"}),
     ];
@@ -187,25 +198,25 @@ fn pod_spec(
         json!({"name": "backup-script", "configMap": {"name": request.name.as_str()}}),
         json!({"name": "backup-tmp", "emptyDir": {}}),
     ];
-    if let Some((mount, volume)) = login.file {
+    if let Some((mount, volume)) = login.password_mount {
         mounts.push(mount);
         volumes.push(volume);
     }
 
     let mut container = json!({
-        "name": JOB_CONTAINER,
-        "image": server["image"],
+        "name": JOB_CONTAINER_NAME,
+        "image": server_container["image"],
         "env": env,
         "volumeMounts": mounts,
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
     });
     copy_fields(
-        server,
+        server_container,
         &mut container,
         &["imagePullPolicy", "securityContext"],
     );
     copy_fields(
-        &server["resources"],
+        &server_container["resources"],
         &mut container["resources"],
         &["limits"],
     );
@@ -213,13 +224,14 @@ fn pod_spec(
         container["envFrom"] = json!(login.env_from);
     }
 
-    let mut pod = template.pod_spec(None);
+    let mut pod = template.base_pod_spec(None);
     pod["containers"] = json!([container]);
     pod["volumes"] = json!(volumes);
     // A backup must not displace other pods.
     if let Some(fields) = pod.as_object_mut() {
         fields.remove("priorityClassName");
     }
+
     Ok(pod)
 }
 
@@ -232,25 +244,25 @@ pub(super) fn copy_fields(from: &Value, to: &mut Value, fields: &[&str]) {
     }
 }
 
-/// The variables that `backup.sh` reads.
-fn script_settings(
+/// Returns the environment variables that `backup.sh` reads.
+fn script_variables(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
-    server: &Value,
+    server_container: &Value,
     folder: &str,
 ) -> Result<Vec<Value>, ScheduleError> {
-    let set = &snapshot.objects.stateful_set;
+    let stateful_set = &snapshot.objects.stateful_set;
     let retention = match request.retention {
         Retention::Count(count) => ("KEEP_COUNT", count.to_string()),
-        Retention::Seconds(seconds) => ("KEEP_SECONDS", seconds.to_string()),
+        Retention::MaxAgeSeconds(seconds) => ("KEEP_SECONDS", seconds.to_string()),
     };
     let settings = [
         ("SCHEDULE", request.name.to_string()),
-        ("CLUSTER", set.name.clone()),
-        ("SERVICE", service_name(snapshot)?),
-        ("FIRST_ORDINAL", set.start.to_string()),
-        ("REPLICAS", set.replicas.to_string()),
-        ("SQL_PORT", sql_port(server).to_string()),
+        ("CLUSTER", stateful_set.name.clone()),
+        ("SERVICE", find_service_name(snapshot)?),
+        ("FIRST_ORDINAL", stateful_set.start_ordinal.to_string()),
+        ("REPLICAS", stateful_set.replicas.to_string()),
+        ("SQL_PORT", find_sql_port(server_container).to_string()),
         ("FOLDER", folder.to_owned()),
         retention,
     ];
@@ -265,42 +277,45 @@ fn script_settings(
     Ok(std::iter::once(namespace).chain(settings).collect())
 }
 
-/// The Service under which the pods have DNS names. Any Service leads to a single server.
-fn service_name(snapshot: &Snapshot) -> Result<String, ScheduleError> {
-    let set = &snapshot.objects.stateful_set;
+/// Finds the Service under which the pods have DNS names. For a single server, any Service that
+/// selects it will do.
+fn find_service_name(snapshot: &Snapshot) -> Result<String, ScheduleError> {
+    let stateful_set = &snapshot.objects.stateful_set;
     let Ok(services) = snapshot.objects.services.known() else {
-        return Ok(set.service_name.clone());
+        return Ok(stateful_set.service_name.clone());
     };
 
-    let governing = services.iter().find(|it| it.name == set.service_name);
+    let governing = services
+        .iter()
+        .find(|it| it.name == stateful_set.service_name);
     let selects_pod = |selector: &std::collections::BTreeMap<String, String>| {
-        let has_label = |(key, value)| set.layout.pod_labels.get(key) == Some(value);
+        let has_label = |(key, value)| stateful_set.layout.pod_labels.get(key) == Some(value);
         !selector.is_empty() && selector.iter().all(has_label)
     };
     let of_single_server = services
         .iter()
-        .find(|service| set.replicas == 1 && selects_pod(&service.selector));
+        .find(|service| stateful_set.replicas == 1 && selects_pod(&service.selector));
     let service = governing.or(of_single_server);
     service
         .map(|service| service.name.clone())
         .ok_or_else(|| ScheduleError::NoService {
-            cluster: set.name.clone(),
-            service: set.service_name.clone(),
+            cluster: stateful_set.name.clone(),
+            service: stateful_set.service_name.clone(),
         })
 }
 
-fn sql_port(server: &Value) -> u64 {
-    let in_arguments = list(&server["command"])
-        .chain(list(&server["args"]))
+fn find_sql_port(server_container: &Value) -> u64 {
+    let in_arguments = array_items(&server_container["command"])
+        .chain(array_items(&server_container["args"]))
         .filter_map(Value::as_str)
         .find_map(|word| word.strip_prefix("--port=")?.parse().ok());
-    let declared = list(&server["ports"])
+    let declared = array_items(&server_container["ports"])
         .find(|port| matches!(port["name"].as_str(), Some("mysql" | "mariadb" | "sql")))
         .and_then(|port| port["containerPort"].as_u64());
     in_arguments.or(declared).unwrap_or(DEFAULT_SQL_PORT)
 }
 
-/// A Job as the CronJob would create it, like `kubectl create job --from`.
+/// Builds a Job as the CronJob would create it, like `kubectl create job --from`.
 #[must_use]
 pub fn job_from_cron_job(cron_job: &Value, name: &str) -> Value {
     let template = &cron_job["spec"]["jobTemplate"];
@@ -310,6 +325,7 @@ pub fn job_from_cron_job(cron_job: &Value, name: &str) -> Value {
         &mut metadata,
         &["labels", "annotations"],
     );
+
     metadata["annotations"]["cronjob.kubernetes.io/instantiate"] = json!("manual");
     metadata["ownerReferences"] = json!([{
         "apiVersion": "batch/v1",

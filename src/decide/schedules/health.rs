@@ -1,28 +1,28 @@
-//! Whether the schedules of backups work, and why not.
+//! Whether backup schedules work, and if not, why.
 
 use jiff::Timestamp;
 
 use crate::model::operator::{BackupKind, OperatorBackup, OperatorView};
 use crate::model::schedule::{BackupCronJob, is_overdue};
 
-/// An object that makes backups.
+/// A Kubernetes object that makes backups, and its state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Schedule {
-    /// `KIND/NAME`.
-    pub object: String,
-    /// `None`: it runs once.
+pub struct BackupSchedule {
+    /// The object, as `KIND/NAME`.
+    pub object_reference: String,
+    /// The cron expression, or `None` if the object runs only once.
     pub cron: Option<String>,
     pub storage: Option<String>,
     pub last_success: Option<Timestamp>,
     pub state: ScheduleState,
-    /// It copies binary logs, and makes no backups.
+    /// Whether the object copies binary logs instead of making backups.
     pub copies_logs: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScheduleState {
     Ok,
-    /// It has not run yet, and is not late.
+    /// The schedule has not run yet, and is not late.
     Pending,
     Running,
     Suspended,
@@ -30,50 +30,51 @@ pub enum ScheduleState {
     Late(String),
 }
 
-impl Schedule {
-    /// A `Backup` or a `PhysicalBackup`.
+impl BackupSchedule {
+    /// Determines the state of a `Backup` or `PhysicalBackup` object.
     #[must_use]
-    pub fn of_operator(
+    pub fn from_operator_backup(
         backup: &OperatorBackup,
         view: Option<&OperatorView>,
         now: Timestamp,
     ) -> Self {
-        let waits = backup
-            .complete
+        let is_waiting_for_ready = backup
+            .complete_condition
             .as_ref()
-            .is_some_and(|complete| complete.waits_for_ready());
+            .is_some_and(|complete| complete.is_waiting_for_cluster());
         let state = match backup.last_failure() {
-            _ if backup.suspended => ScheduleState::Suspended,
+            _ if backup.is_suspended => ScheduleState::Suspended,
             Some((_, why)) => ScheduleState::Failed(why),
-            None if waits || backup.is_late(now) => ScheduleState::Late(match view {
-                Some(view) if view.spec.suspended => {
-                    "mariadb-operator is suspended for this cluster".to_owned()
-                }
-                Some(view) if view.status.denies("Ready") => {
-                    format!(
-                        "mariadb-operator waits until the cluster is Ready: {}",
-                        view.says()
-                    )
-                }
-                _ => "mariadb-operator has started no Job, and gives no reason".to_owned(),
-            }),
+            None if is_waiting_for_ready || backup.is_overdue_at(now) => {
+                ScheduleState::Late(match view {
+                    Some(view) if view.spec.is_suspended => {
+                        "mariadb-operator is suspended for this cluster".to_owned()
+                    }
+                    Some(view) if view.status.is_condition_false("Ready") => {
+                        format!(
+                            "mariadb-operator waits until the cluster is Ready: {}",
+                            view.describe_status()
+                        )
+                    }
+                    _ => "mariadb-operator has started no Job, and gives no reason".to_owned(),
+                })
+            }
             None if backup.is_running() => ScheduleState::Running,
             None => backup
                 .last_success()
                 .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
         };
+
         let kind = if backup.kind == BackupKind::Logical {
             "backup"
         } else {
             "physicalbackup"
         };
-        let (object, cron, storage) = (
-            format!("{kind}/{}", backup.name),
-            backup.schedule.clone(),
-            backup.storage.clone(),
-        );
+        let object_reference = format!("{kind}/{}", backup.name);
+        let cron = backup.schedule.clone();
+        let storage = backup.storage.clone();
         Self {
-            object,
+            object_reference,
             cron,
             storage,
             last_success: backup.last_success(),
@@ -83,17 +84,17 @@ impl Schedule {
     }
 
     #[must_use]
-    pub fn of_cron_job(job: &BackupCronJob, now: Timestamp) -> Self {
+    pub fn from_cron_job(job: &BackupCronJob, now: Timestamp) -> Self {
         let is_late = job
             .last_success
-            .or(job.created)
+            .or(job.created_at)
             .is_some_and(|since| is_overdue(&job.cron, since, now));
         let state = match job.last_scheduled {
-            _ if job.suspended => ScheduleState::Suspended,
-            Some(at) if job.running && is_late => {
+            _ if job.is_suspended => ScheduleState::Suspended,
+            Some(at) if job.is_running && is_late => {
                 ScheduleState::Late(format!("its Job of {at} has not ended"))
             }
-            _ if job.running => ScheduleState::Running,
+            _ if job.is_running => ScheduleState::Running,
             Some(at) if job.last_success < Some(at) => {
                 ScheduleState::Failed(format!("its Job of {at} did not succeed"))
             }
@@ -104,9 +105,11 @@ impl Schedule {
                 .last_success
                 .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
         };
-        let (object, cron) = (format!("cronjob/{}", job.name), Some(job.cron.clone()));
+
+        let object_reference = format!("cronjob/{}", job.name);
+        let cron = Some(job.cron.clone());
         Self {
-            object,
+            object_reference,
             cron,
             storage: job.storage.clone(),
             last_success: job.last_success,
@@ -117,38 +120,4 @@ impl Schedule {
 }
 
 #[cfg(test)]
-mod tests {
-    use jiff::ToSpan as _;
-
-    use super::*;
-    use crate::model::testing::noon;
-
-    #[test]
-    fn a_nightly_cron_job_is_judged_by_its_last_run_and_its_last_success() {
-        let ago = |hours: i64| Some(noon() - hours.hours());
-        for (last_scheduled, last_success, running, expected) in [
-            (ago(9), ago(8), false, "Ok"),
-            (ago(9), ago(32), false, "Failed"),
-            (ago(9), None, false, "Failed"),
-            (ago(1), ago(24), true, "Running"),
-            (ago(81), ago(104), true, "Late"),
-            (ago(81), ago(80), false, "Late"),
-            (None, None, false, "Pending"),
-        ] {
-            let (name, cron) = ("nightly".to_owned(), "0 3 * * *".to_owned());
-            let job = BackupCronJob {
-                name,
-                cron,
-                suspended: false,
-                running,
-                created: ago(10),
-                last_scheduled,
-                last_success,
-                storage: None,
-                copies_logs: false,
-            };
-            let state = format!("{:?}", Schedule::of_cron_job(&job, noon()).state);
-            assert!(state.starts_with(expected), "{job:?}: {state}");
-        }
-    }
-}
+mod tests;

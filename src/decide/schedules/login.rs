@@ -3,10 +3,11 @@
 use serde_json::{Value, json};
 
 use super::request::{ScheduleError, ScheduleRequest};
-use crate::decide::helper::variables::list;
+use crate::decide::helper::variables::array_items;
 
 const USER_VARIABLES: [&str; 2] = ["MARIADB_ROOT_USER", "MARIADB_MASTER_ROOT_USER"];
-/// In the order in which `backup.sh` prefers them. Each also exists with `_FILE`.
+/// The variables for the root password, in the order in which `backup.sh` prefers them. Each also
+/// exists with the suffix `_FILE`.
 const PASSWORD_VARIABLES: [&str; 3] = [
     "MARIADB_ROOT_PASSWORD",
     "MYSQL_ROOT_PASSWORD",
@@ -18,23 +19,23 @@ const EMPTY_PASSWORD_VARIABLES: [&str; 3] = [
     "ALLOW_EMPTY_PASSWORD",
 ];
 
-/// Parts of a pod spec.
+/// The parts of a pod spec that give a backup Job its login.
 #[derive(Debug, Default)]
 pub(super) struct JobLogin {
     pub env: Vec<Value>,
     pub env_from: Vec<Value>,
-    /// A mount and its volume.
-    pub file: Option<(Value, Value)>,
+    /// The volume mount and the volume of a password file.
+    pub password_mount: Option<(Value, Value)>,
 }
 
-/// `server`: the database container of the pod spec `pod`.
-pub(super) fn job_login(
+/// Builds the login for a backup Job. `server` is the database container of the pod spec `pod`.
+pub(super) fn build_job_login(
     request: &ScheduleRequest,
     cluster: &str,
     pod: &Value,
     server: &Value,
 ) -> Result<JobLogin, ScheduleError> {
-    let mut login = match &request.password {
+    let mut login = match &request.password_secret {
         Some(secret) => JobLogin {
             env: vec![json!({
                 "name": PASSWORD_VARIABLES[0],
@@ -42,36 +43,36 @@ pub(super) fn job_login(
             })],
             ..JobLogin::default()
         },
-        None => password_of_server(pod, server)
+        None => login_from_server_container(pod, server)
             .ok_or_else(|| ScheduleError::NoPasswordSecret(cluster.to_owned()))?,
     };
 
-    match &request.user {
+    match &request.sql_user {
         Some(user) => login.env.push(literal_variable(USER_VARIABLES[0], user)),
         None => login
             .env
-            .extend(variables(server, &USER_VARIABLES).cloned()),
+            .extend(find_env_variables(server, &USER_VARIABLES).cloned()),
     }
     Ok(login)
 }
 
-/// A variable whose value Kubernetes does not expand.
+/// Builds an environment variable whose value Kubernetes does not expand.
 pub(super) fn literal_variable(name: &str, value: &str) -> Value {
     json!({"name": name, "value": value.replace('$', "$$")})
 }
 
-fn variables<'a>(server: &'a Value, names: &[&str]) -> impl Iterator<Item = &'a Value> {
+fn find_env_variables<'a>(server: &'a Value, names: &[&str]) -> impl Iterator<Item = &'a Value> {
     names
         .iter()
-        .filter_map(|name| list(&server["env"]).find(|variable| variable["name"] == *name))
+        .filter_map(|name| array_items(&server["env"]).find(|variable| variable["name"] == *name))
 }
 
-fn password_of_server(pod: &Value, server: &Value) -> Option<JobLogin> {
+fn login_from_server_container(pod: &Value, server: &Value) -> Option<JobLogin> {
     let is_set = |variable: &&Value| {
         !variable["valueFrom"].is_null()
             || variable["value"].as_str().is_some_and(|it| !it.is_empty())
     };
-    if let Some(variable) = variables(server, &PASSWORD_VARIABLES).find(is_set) {
+    if let Some(variable) = find_env_variables(server, &PASSWORD_VARIABLES).find(is_set) {
         return variable.get("valueFrom").map(|_| JobLogin {
             env: vec![variable.clone()],
             ..JobLogin::default()
@@ -80,29 +81,31 @@ fn password_of_server(pod: &Value, server: &Value) -> Option<JobLogin> {
 
     let file_variables = PASSWORD_VARIABLES.map(|name| format!("{name}_FILE"));
     let file_variables = file_variables.each_ref().map(String::as_str);
-    if let Some(path) = variables(server, &file_variables).find_map(|it| it["value"].as_str()) {
+    if let Some(path) =
+        find_env_variables(server, &file_variables).find_map(|it| it["value"].as_str())
+    {
         return Some(JobLogin {
             env: vec![literal_variable("PASSWORD_FILE", path)],
-            file: Some(mounted_secret(pod, server, path)?),
+            password_mount: Some(find_secret_mount(pod, server, path)?),
             ..JobLogin::default()
         });
     }
 
-    let env_from: Vec<Value> = list(&server["envFrom"]).cloned().collect();
-    let allows_empty = variables(server, &EMPTY_PASSWORD_VARIABLES).any(|it| is_set(&it));
+    let env_from: Vec<Value> = array_items(&server["envFrom"]).cloned().collect();
+    let allows_empty = find_env_variables(server, &EMPTY_PASSWORD_VARIABLES).any(|it| is_set(&it));
     (allows_empty || !env_from.is_empty()).then(|| JobLogin {
         env_from,
         ..JobLogin::default()
     })
 }
 
-/// The mount and the volume that provide the file `path`, if another pod can mount them too.
-fn mounted_secret(pod: &Value, server: &Value, path: &str) -> Option<(Value, Value)> {
-    let (_, mount) = list(&server["volumeMounts"])
+/// Finds the mount and the volume that provide the file `path`, if another pod can mount them too.
+fn find_secret_mount(pod: &Value, server: &Value, path: &str) -> Option<(Value, Value)> {
+    let (_, mount) = array_items(&server["volumeMounts"])
         .filter_map(|mount| Some((mount["mountPath"].as_str()?, mount)))
         .filter(|(folder, _)| std::path::Path::new(path).starts_with(folder))
         .max_by_key(|(folder, _)| folder.len())?;
-    let volume = list(&pod["volumes"]).find(|volume| volume["name"] == mount["name"])?;
+    let volume = array_items(&pod["volumes"]).find(|volume| volume["name"] == mount["name"])?;
 
     let is_shared = ["secret", "projected", "csi"]
         .iter()

@@ -1,4 +1,4 @@
-//! Schedules of backups: their objects, and whether they work.
+//! Backup schedules: their Kubernetes objects, and whether they work.
 
 mod cron_job;
 mod health;
@@ -9,14 +9,14 @@ mod plan;
 mod request;
 
 pub use cron_job::{cron_job_manifests, job_from_cron_job};
-pub use health::{Schedule, ScheduleState};
+pub use health::{BackupSchedule, ScheduleState};
 pub use on_demand::manual_job_name;
-pub use operator::{claim_storage, job_spec_for, operator_manifests};
+pub use operator::{common_job_spec, existing_pvc_storage_spec, operator_manifests};
 pub use plan::{
-    ObjectChange, ScheduleManifests, SchedulePlan, object_reference, plan_changes, plan_claim,
-    update_operations,
+    ScheduleManifests, ScheduleObjectChange, SchedulePlan, build_update_patch, object_reference,
+    plan_changes, plan_pvc,
 };
 pub use request::{
-    BucketAccess, LogSchedule, NewClaim, ScheduleError, ScheduleName, ScheduleRequest,
+    BinlogCopySchedule, NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleName, ScheduleRequest,
     ScheduleStorage, StorageAddress,
 };

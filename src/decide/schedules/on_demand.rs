@@ -1,61 +1,67 @@
-//! How mariadb-operator is made to run a `Backup` or a `PhysicalBackup` now.
+//! How to make mariadb-operator run a `Backup` or a `PhysicalBackup` immediately.
 
 use serde_json::{Value, json};
 
 use super::cron_job::copy_fields;
-use super::operator::{backup_object, claim_storage};
+use super::operator::{build_backup_object, existing_pvc_storage_spec};
 use crate::model::operator::BackupKind;
 
-/// On a temporary copy: the name of the original.
-pub const COPY_LABEL: &str = "kubectl-mariadb/copy-of";
-/// On the original: when a copy last made a backup.
+/// The label on a temporary copy of a backup object. Its value is the name of the original.
+pub const COPY_OF_LABEL: &str = "kubectl-mariadb/copy-of";
+/// The annotation on a backup object that records when a temporary copy of it last made a backup.
 pub const COPY_SUCCESS_ANNOTATION: &str = "kubectl-mariadb/copy-succeeded";
-/// On a VolumeSnapshot: the `PhysicalBackup` whose retention applies to it.
+/// The label on a VolumeSnapshot that names the `PhysicalBackup` whose retention applies to it.
 pub const SNAPSHOT_OWNER_LABEL: &str = "physicalbackup.k8s.mariadb.com/name";
 
-/// The name of a Job has up to 63 characters, of which a time stamp takes 15.
-pub const MAX_OBJECT_NAME: usize = 48;
+/// The longest name for a backup object. The name of its Job has up to 63 characters, of which a
+/// timestamp takes 15.
+pub const MAX_OBJECT_NAME_LENGTH: usize = 48;
 
+/// A way to make mariadb-operator run a backup object immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trigger {
-    /// The operator gives a scheduled dump to a CronJob.
+pub enum BackupTrigger {
+    /// Create a Job from the CronJob, to which the operator delegates a scheduled dump.
     JobFromCronJob,
-    /// The operator runs an object without a schedule whenever it has no Job.
+    /// Delete the old Job. The operator runs an object without a schedule whenever it has no Job.
     DeleteJob,
-    /// `spec.schedule.onDemand`, if the operator has it; else a copy.
+    /// Set `spec.schedule.onDemand` if the operator supports it, or else use a temporary copy.
     OnDemand,
-    /// A temporary object without a schedule.
-    Copy,
+    /// Create a temporary copy of the object without a schedule.
+    TemporaryCopy,
 }
 
 #[must_use]
-pub fn trigger_for(kind: BackupKind, object: &Value) -> Trigger {
+pub fn choose_trigger(kind: BackupKind, object: &Value) -> BackupTrigger {
     let spec = &object["spec"];
     match (kind, &spec["schedule"]) {
-        _ if !spec["storage"]["volumeSnapshot"].is_null() => Trigger::Copy,
-        (_, Value::Null) => Trigger::DeleteJob,
-        (BackupKind::Logical, _) => Trigger::JobFromCronJob,
-        (BackupKind::Physical, schedule) if schedule["suspend"] == true => Trigger::Copy,
-        (BackupKind::Physical, _) => Trigger::OnDemand,
+        _ if !spec["storage"]["volumeSnapshot"].is_null() => BackupTrigger::TemporaryCopy,
+        (_, Value::Null) => BackupTrigger::DeleteJob,
+        (BackupKind::Logical, _) => BackupTrigger::JobFromCronJob,
+        (BackupKind::Physical, schedule) if schedule["suspend"] == true => {
+            BackupTrigger::TemporaryCopy
+        }
+        (BackupKind::Physical, _) => BackupTrigger::OnDemand,
     }
 }
 
-/// The name of a Job that a user starts from the CronJob `name`. `stamp`: 14 digits.
+/// Returns the name for a Job that a user starts from the CronJob `name`. `timestamp` has 14
+/// digits.
 #[must_use]
-pub fn manual_job_name(name: &str, stamp: &str) -> String {
-    with_suffix(name, stamp, MAX_OBJECT_NAME + 15)
+pub fn manual_job_name(name: &str, timestamp: &str) -> String {
+    name_with_suffix(name, timestamp, MAX_OBJECT_NAME_LENGTH + 15)
 }
 
-/// `NAME-SUFFIX`, with as much of `name` as fits into `length`.
+/// Returns `NAME-SUFFIX`, with as much of `name` as fits into `max_length`.
 #[must_use]
-pub fn with_suffix(name: &str, suffix: &str, length: usize) -> String {
-    let start: String = name.chars().take(length - suffix.len() - 1).collect();
+pub fn name_with_suffix(name: &str, suffix: &str, max_length: usize) -> String {
+    let start: String = name.chars().take(max_length - suffix.len() - 1).collect();
     format!("{}-{suffix}", start.trim_end_matches(['-', '.']))
 }
 
-/// An object for a cluster that has none. Its PVC is like that of a server.
+/// Builds a backup object for a cluster that has none. Its PVC has the size and storage class of a
+/// server's PVC.
 #[must_use]
-pub fn first_backup_object(kind: BackupKind, name: &str, mariadb: &Value) -> Value {
+pub fn default_backup_object(kind: BackupKind, name: &str, mariadb: &Value) -> Value {
     let storage = &mariadb["spec"]["storage"];
     let template = &storage["volumeClaimTemplate"];
     let size = storage
@@ -68,14 +74,15 @@ pub fn first_backup_object(kind: BackupKind, name: &str, mariadb: &Value) -> Val
     });
     copy_fields(template, &mut claim, &["storageClassName"]);
     copy_fields(storage, &mut claim, &["storageClassName"]);
+
     let storage = json!({"persistentVolumeClaim": claim});
-    backup_object(kind, json!({"name": name}), mariadb, storage)
+    build_backup_object(kind, json!({"name": name}), mariadb, storage)
 }
 
-/// The same backup without a schedule and in the same place, and the PVC that the operator would
-/// create for the original.
+/// Builds a copy of a backup object that has no schedule and writes to the same place. Also returns
+/// the PVC that the operator would create for the original.
 #[must_use]
-pub fn temporary_copy(object: &Value, stamp: &str) -> (Value, Option<Value>) {
+pub fn build_temporary_copy(object: &Value, timestamp: &str) -> (Value, Option<Value>) {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     let mut spec = object["spec"].clone();
     if let Some(fields) = spec.as_object_mut() {
@@ -91,16 +98,16 @@ pub fn temporary_copy(object: &Value, stamp: &str) -> (Value, Option<Value>) {
         })
     });
     if claim.is_some() {
-        spec["storage"] = claim_storage(name);
+        spec["storage"] = existing_pvc_storage_spec(name);
     }
 
-    let time_of_day = &stamp[stamp.len().saturating_sub(6)..];
+    let time_of_day = &timestamp[timestamp.len().saturating_sub(6)..];
     let copy = json!({
         "apiVersion": object["apiVersion"],
         "kind": object["kind"],
         "metadata": {
-            "name": with_suffix(name, time_of_day, MAX_OBJECT_NAME),
-            "labels": {"app.kubernetes.io/managed-by": "kubectl-mariadb", COPY_LABEL: name},
+            "name": name_with_suffix(name, time_of_day, MAX_OBJECT_NAME_LENGTH),
+            "labels": {"app.kubernetes.io/managed-by": "kubectl-mariadb", COPY_OF_LABEL: name},
         },
         "spec": spec,
     });

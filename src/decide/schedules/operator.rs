@@ -4,37 +4,44 @@ use serde_json::{Value, json};
 
 use super::cron_job::copy_fields;
 use super::plan::{ScheduleManifests, object_metadata};
-use super::request::{BucketAccess, LogSchedule, ScheduleError, ScheduleRequest, ScheduleStorage};
+use super::request::{
+    BinlogCopySchedule, S3BucketAccess, ScheduleError, ScheduleRequest, ScheduleStorage,
+};
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
 use crate::model::retention::Retention;
 
 const AWS_ENDPOINT: &str = "s3.amazonaws.com";
 
-/// The object that makes the backups of the `MariaDB` object `mariadb` on a schedule.
+/// Builds the object that backs up the `MariaDB` object `mariadb` on a schedule.
 ///
 /// # Errors
-/// The operator cannot do what is requested.
+/// If the operator cannot do what is requested.
 pub fn operator_manifests(
     request: &ScheduleRequest,
     target: &Target,
     mariadb: &Value,
 ) -> Result<ScheduleManifests, ScheduleError> {
-    let Retention::Seconds(retention_seconds) = request.retention else {
+    let Retention::MaxAgeSeconds(retention_seconds) = request.retention else {
         return Err(ScheduleError::CountWithOperator);
     };
-    if matches!(request.logs, Some(LogSchedule::At(_))) {
-        return Err(ScheduleError::NotWithOperator("--logs-cron"));
+    if matches!(request.log_schedule, Some(BinlogCopySchedule::OnCron(_))) {
+        return Err(ScheduleError::UnsupportedByOperator("--logs-cron"));
     }
-    if request.user.is_some() {
-        return Err(ScheduleError::NotWithOperator("--sql-user"));
+    if request.sql_user.is_some() {
+        return Err(ScheduleError::UnsupportedByOperator("--sql-user"));
     }
 
     let metadata = object_metadata(request.name.as_str(), &request.name, target);
-    let mut object = backup_object(request.kind, metadata, mariadb, storage(&request.storage)?);
+    let mut object = build_backup_object(
+        request.kind,
+        metadata,
+        mariadb,
+        storage_spec(&request.storage)?,
+    );
     let spec = &mut object["spec"];
     spec["schedule"] = json!({"cron": request.cron.to_string(), "suspend": false});
-    // As the operator writes it, so that a GitOps tool sees no difference.
+    // Use the operator's own format, so that a GitOps tool sees no difference.
     spec["maxRetention"] = json!(format!("{}h0m0s", retention_seconds / 3600));
     match (request.kind, &request.time_zone) {
         (BackupKind::Logical, Some(zone)) => spec["timeZone"] = json!(zone),
@@ -60,62 +67,68 @@ pub fn operator_manifests(
     })
 }
 
-/// An object without a schedule, whose pod may run where those of `mariadb` do.
+/// Builds a backup object without a schedule, whose pod may run where the pods of `mariadb` do.
 #[must_use]
-pub fn backup_object(kind: BackupKind, metadata: Value, mariadb: &Value, storage: Value) -> Value {
-    let mut spec = job_spec_for(mariadb);
+pub fn build_backup_object(
+    kind: BackupKind,
+    metadata: Value,
+    mariadb: &Value,
+    storage: Value,
+) -> Value {
+    let mut spec = common_job_spec(mariadb);
     spec["compression"] = json!("gzip");
     spec["storage"] = storage;
     if kind == BackupKind::Physical {
-        // By default it waits for a replica, without a message.
+        // By default the operator waits for a replica, without a message.
         spec["target"] = json!("PreferReplica");
-        // It runs on the node of its server.
+        // A physical backup runs on the node of its server.
         if let Some(fields) = spec.as_object_mut() {
             fields.remove("nodeSelector");
         }
     }
 
-    let mut object = json!({"apiVersion": mariadb["apiVersion"], "kind": kind.name()});
+    let mut object = json!({"apiVersion": mariadb["apiVersion"], "kind": kind.kind_name()});
     object["metadata"] = metadata;
     object["spec"] = spec;
     object
 }
 
-/// The fields that all objects with a Job for `mariadb` share.
+/// Returns the spec fields that all operator objects with a Job for `mariadb` share.
 #[must_use]
-pub fn job_spec_for(mariadb: &Value) -> Value {
-    const INHERITED: [&str; 4] = [
+pub fn common_job_spec(mariadb: &Value) -> Value {
+    const INHERITED_FIELDS: [&str; 4] = [
         "securityContext",
         "podSecurityContext",
         "tolerations",
         "nodeSelector",
     ];
+
     let mut spec = json!({"mariaDbRef": {"name": mariadb["metadata"]["name"]}});
-    copy_fields(&mariadb["spec"], &mut spec, &INHERITED);
+    copy_fields(&mariadb["spec"], &mut spec, &INHERITED_FIELDS);
     spec
 }
 
-/// `spec.storage` for a PVC that exists.
+/// Returns `spec.storage` for an existing PVC.
 #[must_use]
-pub fn claim_storage(claim: &str) -> Value {
+pub fn existing_pvc_storage_spec(claim: &str) -> Value {
     json!({"volume": {"persistentVolumeClaim": {"claimName": claim}}})
 }
 
-fn storage(storage: &ScheduleStorage) -> Result<Value, ScheduleError> {
+fn storage_spec(storage: &ScheduleStorage) -> Result<Value, ScheduleError> {
     match storage {
-        ScheduleStorage::Claim { name, folder, .. } => match folder {
-            Some(_) => Err(ScheduleError::NotWithOperator("a folder on a PVC")),
-            None => Ok(claim_storage(name)),
+        ScheduleStorage::Pvc { name, folder, .. } => match folder {
+            Some(_) => Err(ScheduleError::UnsupportedByOperator("a folder on a PVC")),
+            None => Ok(existing_pvc_storage_spec(name)),
         },
         ScheduleStorage::Bucket {
             bucket,
             prefix,
             access,
-        } => Ok(json!({"s3": s3_storage(bucket, prefix, access)})),
+        } => Ok(json!({"s3": s3_storage_spec(bucket, prefix, access)})),
     }
 }
 
-fn s3_storage(bucket: &str, prefix: &str, access: &BucketAccess) -> Value {
+fn s3_storage_spec(bucket: &str, prefix: &str, access: &S3BucketAccess) -> Value {
     let url = access.endpoint.as_deref().unwrap_or(AWS_ENDPOINT);
     let (scheme, host) = url.split_once("://").unwrap_or(("https", url));
     let mut s3 = json!({"bucket": bucket, "endpoint": host.trim_end_matches('/')});
@@ -127,16 +140,17 @@ fn s3_storage(bucket: &str, prefix: &str, access: &BucketAccess) -> Value {
     if let Some(region) = &access.region {
         s3["region"] = json!(region);
     }
-    if let Some(secret) = &access.secret {
+    if let Some(secret) = &access.credentials_secret {
         s3["accessKeyIdSecretKeyRef"] = json!({"name": secret, "key": "AWS_ACCESS_KEY_ID"});
         s3["secretAccessKeySecretKeyRef"] = json!({"name": secret, "key": "AWS_SECRET_ACCESS_KEY"});
     }
     if scheme != "http" {
         s3["tls"] = json!({"enabled": true});
-        if let Some(authority) = &access.authority {
+        if let Some(authority) = &access.ca_secret {
             s3["tls"]["caSecretKeyRef"] = json!({"name": authority.name, "key": authority.key});
         }
     }
+
     s3
 }
 
@@ -147,18 +161,19 @@ pub(super) fn changes_immutable_field(existing: &Value, wanted: &Value) -> bool 
         Some("PhysicalBackup") => "/spec/schedule/cron",
         _ => return false,
     };
-    let storage = |object: &Value| without_empty_texts(&object["spec"]["storage"]);
+    let storage = |object: &Value| without_empty_strings(&object["spec"]["storage"]);
     existing.pointer(immutable) != wanted.pointer(immutable) || storage(existing) != storage(wanted)
 }
 
-/// The operator may write optional texts back as empty ones.
-fn without_empty_texts(value: &Value) -> Value {
+/// Removes fields that are empty strings, because the operator may write unset optional fields back
+/// that way.
+fn without_empty_strings(value: &Value) -> Value {
     let Some(fields) = value.as_object() else {
         return value.clone();
     };
     fields
         .iter()
         .filter(|(_, field)| *field != "")
-        .map(|(name, field)| (name.clone(), without_empty_texts(field)))
+        .map(|(name, field)| (name.clone(), without_empty_strings(field)))
         .collect()
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::operator::changes_immutable_field;
-use super::request::{NewClaim, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
+use super::request::{NewPvcSpec, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
 use crate::model::cron::Cron;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
@@ -20,43 +20,44 @@ pub struct ScheduleManifests {
 
 #[derive(Debug, Default)]
 pub struct SchedulePlan {
-    /// `None`: the schedule is removed.
+    /// The requested schedule and its objects, or `None` if the schedule is to be removed.
     pub wanted: Option<(ScheduleRequest, ScheduleManifests)>,
     /// The manifest of the PVC, if the user has given a size. An existing PVC is never changed.
-    pub claim: Option<Value>,
-    pub changes: Vec<ObjectChange>,
+    pub pvc_manifest: Option<Value>,
+    pub changes: Vec<ScheduleObjectChange>,
 }
 
 impl SchedulePlan {
-    /// Everything that belongs into a Git repository.
+    /// Returns all manifests that belong in a Git repository.
     #[must_use]
     pub fn manifests(&self) -> Vec<&Value> {
         let objects = self.wanted.iter().flat_map(|(_, wanted)| &wanted.objects);
-        self.claim.iter().chain(objects).collect()
+        self.pvc_manifest.iter().chain(objects).collect()
     }
 
-    /// The object that makes a backup at once. Unless the user decides, only a new one does.
+    /// Returns the object with which to make a backup immediately. Unless `run_now` decides, that
+    /// is done only for a new object.
     #[must_use]
     pub fn object_to_run(&self, run_now: Option<bool>) -> Option<&Value> {
-        let makes_backups = |change: &&ObjectChange| {
+        let makes_backups = |change: &&ScheduleObjectChange| {
             let kind = change.object()["kind"].as_str();
-            !matches!(change, ObjectChange::Delete(_))
+            !matches!(change, ScheduleObjectChange::Delete(_))
                 && matches!(kind, Some("CronJob" | "Backup" | "PhysicalBackup"))
         };
         let change = self.changes.iter().find(makes_backups)?;
-        let is_new = matches!(change, ObjectChange::Create(_));
+        let is_new = matches!(change, ScheduleObjectChange::Create(_));
         run_now.unwrap_or(is_new).then(|| change.object())
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ObjectChange {
+pub enum ScheduleObjectChange {
     Create(Value),
     Update {
         existing: Value,
         wanted: Value,
     },
-    /// Deleted and created again, because an immutable field changes.
+    /// The object is deleted and created again, because an immutable field changes.
     Replace {
         existing: Value,
         wanted: Value,
@@ -64,7 +65,7 @@ pub enum ObjectChange {
     Delete(Value),
 }
 
-impl ObjectChange {
+impl ScheduleObjectChange {
     #[must_use]
     pub const fn object(&self) -> &Value {
         match self {
@@ -94,7 +95,7 @@ impl ObjectChange {
     }
 }
 
-/// `KIND/NAME`, as kubectl accepts it.
+/// Returns `KIND/NAME`, as kubectl accepts it.
 #[must_use]
 pub fn object_reference(object: &Value) -> String {
     let text = |field: &Value| field.as_str().unwrap_or("?").to_lowercase();
@@ -114,56 +115,61 @@ pub(super) fn object_metadata(name: &str, schedule: &ScheduleName, target: &Targ
     json!({"name": name, "namespace": target.namespace, "labels": labels})
 }
 
-/// A PVC for backups. It has no owner and no label of a schedule, so that it outlives both the
-/// cluster and the schedule.
+/// Builds the manifest of a PVC for backups. It has no owner and no schedule label, so that it
+/// outlives both the cluster and the schedule.
 #[must_use]
-pub fn claim_manifest(namespace: &str, name: &str, new: &NewClaim) -> Value {
+pub fn backup_pvc_manifest(namespace: &str, name: &str, new_pvc: &NewPvcSpec) -> Value {
     let mut claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
         "metadata": {"name": name, "namespace": namespace},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": new.size}}},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": new_pvc.size}}},
     });
-    if let Some(class) = &new.storage_class {
+    if let Some(class) = &new_pvc.storage_class {
         claim["spec"]["storageClassName"] = json!(class);
     }
     claim
 }
 
-/// The manifest of the PVC of a schedule, if the user has given a size.
+/// Returns the manifest of a schedule's PVC, if the user has given a size.
 ///
 /// # Errors
-/// The PVC is that of a server, or it does not exist and has no size.
-pub fn plan_claim(
+/// If the PVC holds a server's data, or does not exist and no size is given.
+pub fn plan_pvc(
     storage: &ScheduleStorage,
-    set: &StatefulSet,
+    stateful_set: &StatefulSet,
     exists: bool,
 ) -> Result<Option<Value>, ScheduleError> {
-    let ScheduleStorage::Claim { name, new, .. } = storage else {
+    let ScheduleStorage::Pvc { name, new_pvc, .. } = storage else {
         return Ok(None);
     };
-    if set.ordinal_of_claim(name).is_some() {
-        return Err(ScheduleError::DataClaim(name.clone()));
+    if stateful_set.ordinal_of_claim(name).is_some() {
+        return Err(ScheduleError::PvcHoldsClusterData(name.clone()));
     }
 
-    match new {
-        Some(new) => Ok(Some(claim_manifest(&set.namespace, name, new))),
+    match new_pvc {
+        Some(new_pvc) => Ok(Some(backup_pvc_manifest(
+            &stateful_set.namespace,
+            name,
+            new_pvc,
+        ))),
         None if exists => Ok(None),
-        None => Err(ScheduleError::NoClaim(name.clone())),
+        None => Err(ScheduleError::MissingPvc(name.clone())),
     }
 }
 
-/// The changes from the objects that have the names of a schedule to the wanted ones. Deletions come
-/// first: the operator gives the CronJob of a `Backup` the same name as ours.
+/// Plans the changes from the `existing` objects with the schedule's names to the `wanted` ones.
+/// Deletions come first, because the operator gives the CronJob of a `Backup` the same name as
+/// ours.
 ///
 /// # Errors
-/// A wanted name belongs to an object of something else, or there is nothing to remove.
+/// If a wanted name belongs to an unrelated object, or there is nothing to remove.
 pub fn plan_changes(
     schedule: &ScheduleName,
     target: &Target,
     existing: &[Value],
     wanted: &[Value],
-) -> Result<Vec<ObjectChange>, ScheduleError> {
+) -> Result<Vec<ScheduleObjectChange>, ScheduleError> {
     let is_own = |object: &Value| {
         let labels = &object["metadata"]["labels"];
         labels[SCHEDULE_LABEL] == schedule.as_str() && labels[CLUSTER_LABEL] == *target.name
@@ -173,10 +179,13 @@ pub fn plan_changes(
     let obsolete = existing
         .iter()
         .filter(|object| is_own(object) && !wanted.iter().any(|it| is_same(it, object)));
-    let mut changes: Vec<ObjectChange> = obsolete.cloned().map(ObjectChange::Delete).collect();
+    let mut changes: Vec<ScheduleObjectChange> = obsolete
+        .cloned()
+        .map(ScheduleObjectChange::Delete)
+        .collect();
 
     for wanted in wanted.iter().cloned() {
-        let is_in_the_way = |object: &&Value| {
+        let is_conflicting = |object: &&Value| {
             let is_cron_job_of_backup = wanted["kind"] == "Backup" && object["kind"] == "CronJob";
             let has_name = object["metadata"]["name"] == wanted["metadata"]["name"];
             let is_of_own_backup = object["metadata"]["ownerReferences"][0]["kind"] == "Backup"
@@ -187,7 +196,7 @@ pub fn plan_changes(
                 && !is_own(object)
                 && !is_of_own_backup
         };
-        if let Some(object) = existing.iter().find(is_in_the_way) {
+        if let Some(object) = existing.iter().find(is_conflicting) {
             return Err(ScheduleError::NameTaken(object_reference(object)));
         }
 
@@ -195,11 +204,11 @@ pub fn plan_changes(
             .iter()
             .find(|it| is_same(it, &wanted) && is_own(it));
         changes.push(match existing.cloned() {
-            None => ObjectChange::Create(wanted),
+            None => ScheduleObjectChange::Create(wanted),
             Some(existing) if changes_immutable_field(&existing, &wanted) => {
-                ObjectChange::Replace { existing, wanted }
+                ScheduleObjectChange::Replace { existing, wanted }
             }
-            Some(existing) => ObjectChange::Update { existing, wanted },
+            Some(existing) => ScheduleObjectChange::Update { existing, wanted },
         });
     }
 
@@ -209,13 +218,14 @@ pub fn plan_changes(
             name: schedule.to_string(),
         });
     }
+
     Ok(changes)
 }
 
-/// The JSON patch that gives `existing` the contents of `wanted`, unless another object has taken
-/// its name. Labels and annotations of other tools stay.
+/// Returns the JSON patch that gives `existing` the contents of `wanted`. It fails if another
+/// object has taken the name. Labels and annotations of other tools are kept.
 #[must_use]
-pub fn update_operations(existing: &Value, wanted: &Value) -> Value {
+pub fn build_update_patch(existing: &Value, wanted: &Value) -> Value {
     let mut updated = existing.clone();
     match wanted["kind"].as_str() {
         Some("ConfigMap") => updated["data"] = wanted["data"].clone(),

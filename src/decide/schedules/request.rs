@@ -3,14 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::model::cron::Cron;
 use crate::model::operator::BackupKind;
 use crate::model::quantity::Quantity;
 use crate::model::retention::Retention;
 use crate::model::secret_key::SecretKey;
 
-/// Kubernetes allows 52 characters for the name of a CronJob, and the one for logs adds five.
+/// The longest name for a schedule. Kubernetes allows 52 characters for the name of a CronJob, and
+/// the one for logs adds five.
 const MAX_NAME_LENGTH: usize = 47;
 
 #[derive(Clone, Debug)]
@@ -21,62 +22,63 @@ pub struct ScheduleRequest {
     pub storage: ScheduleStorage,
     pub retention: Retention,
     pub kind: BackupKind,
-    /// `None`: the default, which depends on the cluster.
-    pub logs: Option<LogSchedule>,
-    /// An account other than root.
-    pub user: Option<String>,
-    /// `None`: the password comes from where the servers get theirs.
-    pub password: Option<SecretKey>,
+    /// When binary logs are copied. `None` selects the default, which depends on the cluster.
+    pub log_schedule: Option<BinlogCopySchedule>,
+    /// The SQL account to use instead of root.
+    pub sql_user: Option<String>,
+    /// The Secret key with the password. With `None`, the password comes from where the servers get
+    /// theirs.
+    pub password_secret: Option<SecretKey>,
 }
 
 #[derive(Clone, Debug)]
 pub enum ScheduleStorage {
-    Claim {
+    Pvc {
         name: String,
         folder: Option<String>,
-        /// The PVC is created if it does not exist.
-        new: Option<NewClaim>,
+        /// The size and class with which the PVC is created if it does not exist.
+        new_pvc: Option<NewPvcSpec>,
     },
     Bucket {
         bucket: String,
         prefix: String,
-        access: BucketAccess,
+        access: S3BucketAccess,
     },
 }
 
 impl ScheduleStorage {
     /// # Errors
-    /// The flags belong to the other kind of storage.
+    /// If flags are given that belong to the other kind of storage.
     pub fn new(
         address: StorageAddress,
-        new: Option<NewClaim>,
-        access: BucketAccess,
+        new_pvc: Option<NewPvcSpec>,
+        access: S3BucketAccess,
     ) -> Result<Self, ScheduleError> {
         let StorageAddress {
             is_bucket,
             name,
             path,
         } = address;
-        match (is_bucket, new) {
+        match (is_bucket, new_pvc) {
             (true, Some(_)) => Err(ScheduleError::UnusedFlags("--size requires --to pvc/NAME")),
             (true, None) => Ok(Self::Bucket {
                 bucket: name,
                 prefix: path.map(|path| path + "/").unwrap_or_default(),
                 access,
             }),
-            (false, _) if access != BucketAccess::default() => Err(ScheduleError::UnusedFlags(
+            (false, _) if access != S3BucketAccess::default() => Err(ScheduleError::UnusedFlags(
                 "the --s3 flags require --to s3://BUCKET",
             )),
-            (false, new) => Ok(Self::Claim {
+            (false, new_pvc) => Ok(Self::Pvc {
                 name,
                 folder: path,
-                new,
+                new_pvc,
             }),
         }
     }
 }
 
-/// `pvc/NAME[/FOLDER]` or `s3://BUCKET[/PREFIX]`.
+/// Where a schedule stores its backups: `pvc/NAME[/FOLDER]` or `s3://BUCKET[/PREFIX]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageAddress {
     is_bucket: bool,
@@ -99,7 +101,7 @@ impl FromStr for StorageAddress {
         let rest = rest.ok_or(InvalidStorageAddress)?.trim_end_matches('/');
         let (name, path) = rest
             .split_once('/')
-            .map_or((rest, None), |(a, b)| (a, Some(b)));
+            .map_or((rest, None), |(head, tail)| (head, Some(tail)));
 
         let is_name_byte = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
         let is_folder = |part: &str| {
@@ -116,27 +118,27 @@ impl FromStr for StorageAddress {
 }
 
 #[derive(Clone, Debug)]
-pub struct NewClaim {
+pub struct NewPvcSpec {
     pub size: Quantity,
     pub storage_class: Option<String>,
 }
 
 /// How mariadb-operator reaches an S3 bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BucketAccess {
-    /// A URL. `None`: AWS.
+pub struct S3BucketAccess {
+    /// The URL of the store, or `None` for AWS.
     pub endpoint: Option<String>,
     pub region: Option<String>,
-    /// A Secret with the access keys. `None`: the identity of the pod.
-    pub secret: Option<String>,
-    pub authority: Option<SecretKey>,
+    /// The Secret with the access keys. With `None`, the identity of the pod is used.
+    pub credentials_secret: Option<String>,
+    pub ca_secret: Option<SecretKey>,
 }
 
-/// The argument for `backup list`.
+/// Formats the storage as the argument for `backup list`.
 impl fmt::Display for ScheduleStorage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Claim { name, folder, .. } => match folder {
+            Self::Pvc { name, folder, .. } => match folder {
                 Some(folder) => write!(f, "pvc/{name}/{folder}/"),
                 None => write!(f, "pvc/{name}"),
             },
@@ -147,23 +149,23 @@ impl fmt::Display for ScheduleStorage {
 
 /// When binary logs are copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogSchedule {
+pub enum BinlogCopySchedule {
     Never,
-    At(Cron),
+    OnCron(Cron),
 }
 
-impl FromStr for LogSchedule {
+impl FromStr for BinlogCopySchedule {
     type Err = <Cron as FromStr>::Err;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "none" => Ok(Self::Never),
-            cron => cron.parse().map(Self::At),
+            cron => cron.parse().map(Self::OnCron),
         }
     }
 }
 
-/// The name of the objects of a schedule, and the beginning of the names of its files.
+/// The name of a schedule's objects, which is also the prefix of its file names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduleName(String);
 
@@ -189,7 +191,7 @@ impl ScheduleName {
 
     /// The name of the CronJob that copies binary logs.
     #[must_use]
-    pub fn of_logs(&self) -> String {
+    pub fn logs_cron_job_name(&self) -> String {
         format!("{self}-logs")
     }
 }
@@ -228,7 +230,7 @@ pub enum ScheduleError {
     #[error("mariadb-operator deletes backups by age, not by count")]
     CountWithOperator,
     #[error("the objects of mariadb-operator do not support {0}")]
-    NotWithOperator(&'static str),
+    UnsupportedByOperator(&'static str),
     #[error("a PhysicalBackup has no time zone: it uses that of the operator")]
     PhysicalTimeZone,
     #[error("the pod template of {0} does not take the root password from a Secret")]
@@ -240,11 +242,11 @@ pub enum ScheduleError {
     )]
     NoService { cluster: String, service: String },
     #[error("binary logs cannot be copied, because {0}")]
-    NoLogs(LogObstacle),
+    CannotCopyLogs(BinlogObstacle),
     #[error("there is no PVC {0}")]
-    NoClaim(String),
+    MissingPvc(String),
     #[error("the PVC {0} holds the data of the cluster, and backups could fill it")]
-    DataClaim(String),
+    PvcHoldsClusterData(String),
     #[error("{0} exists already, and is not part of this schedule of this cluster")]
     NameTaken(String),
     #[error("{cluster} has no schedule {name} that `backup schedule` has created")]
@@ -253,7 +255,7 @@ pub enum ScheduleError {
 
 /// Why the binary logs of a cluster cannot continue its backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LogObstacle {
+pub enum BinlogObstacle {
     #[error("the servers write none (log_bin)")]
     Disabled,
     #[error("the Galera members log only their own changes (log_slave_updates)")]
@@ -263,12 +265,12 @@ pub enum LogObstacle {
 }
 
 impl ScheduleError {
-    const fn kind(&self) -> Kind {
+    const fn kind(&self) -> FailureKind {
         match self {
-            Self::NoClaim(_) | Self::NoSchedule { .. } => Kind::NotFound,
-            Self::DataClaim(_) | Self::NameTaken(_) => Kind::Refused,
-            Self::NoContainer(_) | Self::NoService { .. } => Kind::Other,
-            _ => Kind::Usage,
+            Self::MissingPvc(_) | Self::NoSchedule { .. } => FailureKind::NotFound,
+            Self::PvcHoldsClusterData(_) | Self::NameTaken(_) => FailureKind::Refused,
+            Self::NoContainer(_) | Self::NoService { .. } => FailureKind::Other,
+            _ => FailureKind::Usage,
         }
     }
 
@@ -283,7 +285,7 @@ impl ScheduleError {
             Self::UnusedFlags(_) => "change --to, or leave out what does not belong to it",
             Self::NoOperator(_) => "leave out --by",
             Self::CountWithOperator => "write an age, such as --keep 14d, or add --by cronjob",
-            Self::NotWithOperator(_) => "leave it out, or add --by cronjob",
+            Self::UnsupportedByOperator(_) => "leave it out, or add --by cronjob",
             Self::PhysicalTimeZone => "leave out --time-zone",
             Self::NoPasswordSecret(_) => {
                 "put the password into a Secret, and add --sql-password-from secret/NAME:KEY"
@@ -292,9 +294,9 @@ impl ScheduleError {
             Self::NoService { .. } => {
                 "create the headless Service that spec.serviceName of the StatefulSet names"
             }
-            Self::NoLogs(_) => "change that setting, or leave out --logs-cron",
-            Self::NoClaim(_) => "add a size to create it, such as --size 20Gi",
-            Self::DataClaim(_) => "name a new PVC, such as --to pvc/backups --size 20Gi",
+            Self::CannotCopyLogs(_) => "change that setting, or leave out --logs-cron",
+            Self::MissingPvc(_) => "add a size to create it, such as --size 20Gi",
+            Self::PvcHoldsClusterData(_) => "name a new PVC, such as --to pvc/backups --size 20Gi",
             Self::NameTaken(_) => "choose another name with --name",
             Self::NoSchedule { .. } => "`backup show` lists the schedules, and --name selects one",
         }

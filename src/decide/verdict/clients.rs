@@ -1,170 +1,205 @@
-//! Whether clients can use a running server: a response on its own socket does not prove that they can connect and write.
+//! Whether clients can use a running server: a response on its own socket does not prove that they
+//! can connect and write.
 
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::kubernetes as rule;
-use crate::model::fact::{Obstacle, Why};
+use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::topology::{Primary, Topology};
 
-use crate::decide::exit::Standing;
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
-use crate::decide::verdict::scene::Scene;
 
-impl Scene<'_> {
-    /// Whether the server of this pod can serve clients; `None`: unknown, or starting.
-    pub(super) fn serves(&self, ordinal: Ordinal) -> Option<bool> {
-        match self.standing(ordinal) {
-            Standing::Up => {
+impl VerdictContext<'_> {
+    /// Whether the server of this pod can serve clients. `None` if that is unknown, or the server
+    /// is starting.
+    pub(super) fn can_serve_clients(&self, ordinal: Ordinal) -> Option<bool> {
+        match self.availability(ordinal) {
+            ServerAvailability::Responding => {
                 let server = self.member(ordinal)?.server.known().ok()?;
                 match &server.galera {
-                    _ if closed(self, server).is_some() => Some(false),
-                    Some(galera) => galera::serves(&galera.status),
+                    _ if network_blocking_setting(self, server).is_some() => Some(false),
+                    Some(galera) => galera::member_serves_clients(&galera.status),
                     None => Some(true),
                 }
             }
-            Standing::Quiet | Standing::Hung => Some(false),
-            Standing::Down | Standing::Unseen(_) => None,
+            ServerAvailability::NotAcceptingSql | ServerAvailability::Hung => Some(false),
+            ServerAvailability::Down | ServerAvailability::Unknown(_) => None,
         }
     }
 }
 
-/// Percent of all connections: a server that has no more than this left has few.
-const FEW: u32 = 5;
+/// A server has few connections left if no more than this percentage of them is free.
+const FEW_CONNECTIONS_PERCENT: u32 = 5;
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let mut found: Vec<Finding> = scene
-        .up()
-        .filter_map(|(ordinal, server)| of_server(scene, ordinal, server))
+pub(super) fn client_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = context
+        .responding_servers()
+        .filter_map(|(ordinal, server)| check_client_access(context, ordinal, server))
         .collect();
-    found.extend(read_only(scene));
-    found.extend(
-        scene
+    findings.extend(check_all_read_only(context));
+
+    findings.extend(
+        context
             .pods()
-            .filter(|(ordinal, _)| scene.files(*ordinal).is_some_and(|disk| disk.preparing))
+            .filter(|(ordinal, _)| {
+                context
+                    .files(*ordinal)
+                    .is_some_and(|disk| disk.is_init_server)
+            })
             .map(|(_, pod)| {
                 let name = &pod.name;
                 let summary = format!(
                     "{name} is starting: its database is being prepared, and accepts no clients yet"
                 );
                 Finding::new(&rule::STARTING, summary)
-                    .kubectl(&format!("logs {name} --tail=50"))
-                    .about([name])
+                    .suggest_kubectl(&format!("logs {name} --tail=50"))
+                    .with_pods([name])
             }),
     );
-    found.extend(scene.pods().filter_map(|(ordinal, pod)| {
-        let why = full(scene, ordinal)?;
+
+    findings.extend(context.pods().filter_map(|(ordinal, pod)| {
+        let why = too_many_connections_error(context, ordinal)?;
         let summary = format!(
             "{} refuses new clients: all its connections are in use",
             pod.name
         );
         Some(
             Finding::new(&rule::CONNECTIONS_USED_UP, summary)
-                .seen(format!("SQL on {}", pod.name), why)
-                .about([&pod.name]),
+                .with_evidence(format!("SQL on {}", pod.name), why)
+                .with_pods([&pod.name]),
         )
     }));
-    found
+
+    findings
 }
 
-/// No Galera member accepts writes. With a single writer, the others may be read-only.
-fn read_only(scene: &Scene) -> Option<Finding> {
-    let mut members = scene
-        .up()
+/// The finding that no Galera member accepts writes. One writable member is enough: the others may
+/// be read-only.
+fn check_all_read_only(context: &VerdictContext) -> Option<Finding> {
+    let mut members = context
+        .responding_servers()
         .filter(|(_, server)| server.galera.is_some())
         .peekable();
     members.peek()?;
     let names: Vec<String> = members
-        .map(|(ordinal, server)| server.read_only.then(|| scene.pod_name(ordinal)))
+        .map(|(ordinal, server)| server.read_only.then(|| context.pod_name(ordinal)))
         .collect::<Option<_>>()?;
+
     let finding = Finding::new(
-        &rule::TAKES_NO_WRITES,
+        &rule::REJECTS_WRITES,
         "no member accepts writes (read_only: ON)",
     );
     Some(
         names
             .iter()
             .fold(finding, |finding, name| {
-                finding.seen(format!("read_only on {name}"), "ON")
+                finding.with_evidence(format!("read_only on {name}"), "ON")
             })
-            .about(names),
+            .with_pods(names),
     )
 }
 
 /// The worst problem that clients of this server have.
-fn of_server(scene: &Scene, ordinal: Ordinal, server: &Server) -> Option<Finding> {
-    let name = scene.pod_name(ordinal);
-    let setting = |finding: Finding, setting: String| {
-        let (variable, value) = setting.split_once(": ").unwrap_or((&setting, ""));
+fn check_client_access(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    server: &Server,
+) -> Option<Finding> {
+    let name = context.pod_name(ordinal);
+    let with_setting = |finding: Finding, assignment: String| {
+        let (variable, value) = assignment.split_once(": ").unwrap_or((&assignment, ""));
         finding
-            .seen(format!("{variable} on {name}"), value)
-            .about([&name])
+            .with_evidence(format!("{variable} on {name}"), value)
+            .with_pods([&name])
     };
-    if scene.files(ordinal).is_some_and(|disk| disk.preparing) {
+
+    if context
+        .files(ordinal)
+        .is_some_and(|disk| disk.is_init_server)
+    {
         return None;
     }
-    if let Some(closed) = closed(scene, server) {
+
+    if let Some(blocking_setting) = network_blocking_setting(context, server) {
         let summary = format!(
-            "{name} accepts connections from its own pod only, so no client can connect ({closed})"
+            "{name} accepts connections from its own pod only, so no client can connect ({blocking_setting})"
         );
-        return Some(setting(
+        return Some(with_setting(
             Finding::new(&rule::ACCEPTS_NO_NETWORK, summary),
-            closed,
+            blocking_setting,
         ));
     }
-    let (left, limit) = (server.connections.left(), server.connections.limit);
-    let holders = |finding: Finding| {
+
+    let free_connections = server.connections.available();
+    let limit = server.connections.limit;
+    let with_connection_usage = |finding: Finding| {
         let mut finding = finding
-            .seen(
+            .with_evidence(
                 format!("Threads_connected on {name}"),
-                server.connections.now,
+                server.connections.current,
             )
-            .seen(format!("max_connections on {name}"), limit);
+            .with_evidence(format!("max_connections on {name}"), limit);
         let statement = "SELECT user, command, COUNT(*) FROM information_schema.PROCESSLIST GROUP BY user, command";
-        let words = [
+        let args = [
             "sql",
-            &scene.seen.target.name,
+            &context.snapshot.target.name,
             "--on",
             &name,
             "-e",
             statement,
         ];
         finding
-            .next
-            .push(NextCommand::Plugin(words.map(str::to_owned).to_vec()));
-        finding.about([&name])
+            .next_commands
+            .push(NextCommand::Plugin(args.map(str::to_owned).to_vec()));
+        finding.with_pods([&name])
     };
-    if left == 0 {
+
+    if free_connections == 0 {
         let summary = format!("{name} refuses new clients: all {limit} connections are in use");
-        return Some(holders(Finding::new(&rule::CONNECTIONS_USED_UP, summary)));
+        return Some(with_connection_usage(Finding::new(
+            &rule::CONNECTIONS_USED_UP,
+            summary,
+        )));
     }
-    if let Some(unwritable) = server.access.unwritable_by() {
+
+    if let Some(unwritable) = server.access.setting_blocking_writes() {
         let summary = format!("{name} accepts no writes ({unwritable})");
-        return Some(setting(
-            Finding::new(&rule::TAKES_NO_WRITES, summary),
+        return Some(with_setting(
+            Finding::new(&rule::REJECTS_WRITES, summary),
             unwritable,
         ));
     }
-    (left * 100 <= limit * FEW).then(|| {
-        let summary = format!("{name} has {left} of {limit} connections left");
-        holders(Finding::new(&rule::FEW_CONNECTIONS_LEFT, summary))
+
+    (free_connections * 100 <= limit * FEW_CONNECTIONS_PERCENT).then(|| {
+        let summary = format!("{name} has {free_connections} of {limit} connections left");
+        with_connection_usage(Finding::new(&rule::FEW_CONNECTIONS_LEFT, summary))
     })
 }
 
-/// The setting that prevents connections from other pods. A proxy in the pod may still forward them to a server that listens there only.
-pub(super) fn closed(scene: &Scene, server: &Server) -> Option<String> {
+/// The setting that prevents connections from other pods, unless a proxy in the pod forwards them
+/// to the server.
+pub(super) fn network_blocking_setting(
+    context: &VerdictContext,
+    server: &Server,
+) -> Option<String> {
     server
         .access
-        .closed_by()
-        .filter(|_| !scene.seen.objects.stateful_set.layout.proxied)
+        .setting_blocking_connections()
+        .filter(|_| !context.snapshot.objects.stateful_set.layout.has_sql_proxy)
 }
 
 /// The error of a server that has no connection left, not even for this plugin.
-pub(super) fn full<'a>(scene: &Scene<'a>, ordinal: Ordinal) -> Option<&'a Why> {
-    match scene.standing(ordinal) {
-        Standing::Unseen(
+pub(super) fn too_many_connections_error<'a>(
+    context: &VerdictContext<'a>,
+    ordinal: Ordinal,
+) -> Option<&'a Why> {
+    match context.availability(ordinal) {
+        ServerAvailability::Unknown(
             why @ Why::NoSql {
-                obstacle: Obstacle::TooManyConnections,
+                obstacle: SqlObstacle::TooManyConnections,
                 ..
             },
         ) => Some(why),
@@ -173,21 +208,25 @@ pub(super) fn full<'a>(scene: &Scene<'a>, ordinal: Ordinal) -> Option<&'a Why> {
 }
 
 /// Whether no server accepts writes of new clients, although one runs.
-pub(super) fn are_turned_away(scene: &Scene) -> bool {
-    let writers: Vec<Ordinal> = match scene.topology {
+pub(super) fn are_all_writers_refused(context: &VerdictContext) -> bool {
+    let writers: Vec<Ordinal> = match context.topology {
         Topology::Replication {
             primary: Primary::Pod(primary),
         } => vec![primary],
-        _ => scene.wanted().collect(),
+        _ => context.desired_ordinals().collect(),
     };
-    let turns_away =
-        |ordinal: &Ordinal| match scene.member(*ordinal).map(|member| member.server.known()) {
-            Some(Ok(server)) => {
-                closed(scene, server).is_some()
-                    || server.connections.left() == 0
-                    || server.access.unwritable_by().is_some()
-            }
-            _ => full(scene, *ordinal).is_some() || scene.is_down(*ordinal),
-        };
-    !writers.is_empty() && writers.iter().all(turns_away)
+
+    let refuses_writers = |ordinal: &Ordinal| match context
+        .member(*ordinal)
+        .map(|member| member.server.known())
+    {
+        Some(Ok(server)) => {
+            network_blocking_setting(context, server).is_some()
+                || server.connections.available() == 0
+                || server.access.setting_blocking_writes().is_some()
+        }
+        _ => too_many_connections_error(context, *ordinal).is_some() || context.is_down(*ordinal),
+    };
+
+    !writers.is_empty() && writers.iter().all(refuses_writers)
 }

@@ -9,165 +9,182 @@ mod replication;
 
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, start, storage};
-use crate::decide::volumes::data_template;
+use crate::decide::volumes::data_claim_template;
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 
+use super::context::VerdictContext;
 use super::galera;
-use super::scene::Scene;
 
 const GIB: u128 = 1 << 30;
 
-/// Completes the commands of all findings, which are sorted by severity.
-pub(super) fn add_commands(scene: &Scene, findings: &mut [Finding]) {
+/// Adds repair and follow-up commands to all findings, which must be sorted by severity.
+pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut [Finding]) {
     for finding in findings.iter_mut() {
-        finding.next.splice(0..0, repair_commands(scene, finding));
+        finding
+            .next_commands
+            .splice(0..0, repair_commands(context, finding));
     }
 
     let with_own_commands = findings.to_vec();
     for finding in findings
         .iter_mut()
-        .filter(|finding| finding.next.is_empty())
+        .filter(|finding| finding.next_commands.is_empty())
     {
         if finding.rule.severity == Severity::Error {
-            finding.next = commands_of_cause(finding, &with_own_commands)
-                .unwrap_or_else(|| vec![describe_subject(scene, finding)]);
+            finding.next_commands = commands_of_cause(finding, &with_own_commands)
+                .unwrap_or_else(|| vec![describe_command(context, finding)]);
         }
         let explain = NextCommand::plugin(&format!("explain {}", finding.rule.code));
-        finding.next.push(explain);
+        finding.next_commands.push(explain);
     }
 
-    operation::put_its_command_first(scene, findings);
+    operation::put_operation_command_first(context, findings);
 }
 
-fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
-    let name = &scene.seen.target.name;
+fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextCommand> {
+    let name = &context.snapshot.target.name;
     let plugin = |verb: &str| vec![NextCommand::plugin(&format!("{verb} {name}"))];
-    let cause = finding.reason.as_ref().and_then(|reason| reason.rule);
+    let cause = finding.start_error.as_ref().and_then(|reason| reason.rule);
 
     match *cause.unwrap_or(finding.rule) {
-        cluster::NO_PRIMARY | cluster::ALL_DOWN | cluster::LIMBO | cluster::NEEDS_RECOVERY => {
-            plugin("galera recover")
-        }
+        cluster::NO_PRIMARY
+        | cluster::ALL_DOWN
+        | cluster::WAITS_FOR_MEMBERS
+        | cluster::NEEDS_RECOVERY => plugin("galera recover"),
         cluster::STATE_DIFFERS
-        | cluster::ZOMBIE
+        | cluster::DISCONNECTED
         | cluster::INCONSISTENT
         | cluster::GVWSTATE_BROKEN
-        | cluster::HISTORIES_ON_DISK
-        | cluster::HALF_COPY
-        | cluster::DISTRUSTED => {
-            if galera::has_primary(scene) {
-                rebuild_each(&finding.pods)
+        | cluster::STATE_UUIDS_DIFFER
+        | cluster::INCOMPLETE_COPY
+        | cluster::UNTRUSTED_DIRECTORY => {
+            if galera::has_primary_component(context) {
+                rebuild_commands(&finding.pods)
             } else {
                 plugin("galera recover")
             }
         }
-        cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => {
-            rebuild_lone_side(scene).map_or_else(|| plugin("galera grastate"), |it| vec![it])
-        }
-        cluster::SAFE_TWICE => plugin("galera grastate"),
+        cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => rebuild_lone_member_command(context)
+            .map_or_else(|| plugin("galera grastate"), |command| vec![command]),
+        cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin("galera grastate"),
         cluster::ZERO_UUID => plugin("verify-data"),
         cluster::BOOTSTRAP_IN_TEMPLATE => {
             vec![NextCommand::kubectl(&format!("edit statefulset {name}"))]
         }
 
-        kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => pods::start_unrecorded(scene),
-        kubernetes::SERVER_HANGS => pods::restart_hung_servers(scene, finding),
+        kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
+            pods::scaled_to_zero_commands(context)
+        }
+        kubernetes::SERVER_HANGS => pods::hung_server_commands(context, finding),
         kubernetes::NODE_UNRESPONSIVE | kubernetes::NODE_NOT_READY | kubernetes::NODE_GONE => {
-            replication::fail_over_from(scene, finding)
+            replication::failover_command(context, finding)
                 .into_iter()
                 .collect()
         }
-        kubernetes::UNSCHEDULABLE => pods::replace_lost_volumes(scene, finding),
-        start::DATA_CORRUPT if can_be_copied(scene, finding) => rebuild_each(&finding.pods),
+        kubernetes::UNSCHEDULABLE => pods::lost_volume_commands(context, finding),
+        start::DATA_CORRUPT if has_copy_source(context, finding) => rebuild_commands(&finding.pods),
 
-        storage::VOLUME_FILLING | storage::VOLUME_FULL | start::DISK_FULL => larger(scene, finding)
-            .map(|size| NextCommand::plugin(&format!("pvc expand {name} --size {size}")))
-            .into_iter()
-            .collect(),
+        storage::VOLUME_FILLING | storage::VOLUME_FULL | start::DISK_FULL => {
+            suggested_volume_size(context, finding)
+                .map(|size| NextCommand::plugin(&format!("pvc expand {name} --size {size}")))
+                .into_iter()
+                .collect()
+        }
         managers::SUSPENDED => plugin("unsuspend"),
         managers::OLD_CLAIMS => [plugin("pvc list"), plugin("pvc prune")].concat(),
 
-        _ => replication::repair_commands(scene, finding),
+        _ => replication::replication_repair_commands(context, finding),
     }
 }
 
 fn has_plugin_command(finding: &Finding) -> bool {
-    let mut commands = finding.next.iter();
+    let mut commands = finding.next_commands.iter();
     commands.any(|command| matches!(command, NextCommand::Plugin(_)))
 }
 
-fn rebuild_each(pods: &[String]) -> Vec<NextCommand> {
+fn rebuild_commands(pods: &[String]) -> Vec<NextCommand> {
     let rebuild = |pod| NextCommand::plugin(&format!("rebuild {pod}"));
     pods.iter().map(rebuild).collect()
 }
 
-fn ordinals_of<'a>(scene: &'a Scene, finding: &'a Finding) -> impl Iterator<Item = Ordinal> + 'a {
+fn affected_ordinals<'a>(
+    context: &'a VerdictContext,
+    finding: &'a Finding,
+) -> impl Iterator<Item = Ordinal> + 'a {
     let pods = finding.pods.iter();
-    pods.filter_map(|pod| Ordinal::of_pod(&scene.seen.target.name, pod))
+    pods.filter_map(|pod| Ordinal::from_pod_name(&context.snapshot.target.name, pod))
 }
 
 /// Whether another server has the data that the pods of this finding should have.
-fn can_be_copied(scene: &Scene, finding: &Finding) -> bool {
-    galera::has_primary(scene)
-        || replication::running_primary(scene)
-            .is_some_and(|primary| ordinals_of(scene, finding).all(|ordinal| ordinal != primary))
+fn has_copy_source(context: &VerdictContext, finding: &Finding) -> bool {
+    galera::has_primary_component(context)
+        || replication::running_primary(context).is_some_and(|primary| {
+            affected_ordinals(context, finding).all(|ordinal| ordinal != primary)
+        })
 }
 
-/// In a split brain, the rebuild of a single member that faces a larger component. It names the
-/// loss and refuses until the user accepts it.
-fn rebuild_lone_side(scene: &Scene) -> Option<NextCommand> {
-    let mut sides = scene.groups.split_brain();
+/// In a split brain, the command that rebuilds a single member which faces a larger component. That
+/// command names the loss, and refuses until the user accepts it.
+fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> {
+    let mut sides = context.groups.split_brain_components();
     sides.sort_by_key(|side| side.ordinals.len());
     let [smaller, larger] = sides[..] else {
         return None;
     };
 
-    let pod = scene.pod_name(*smaller.ordinals.first()?);
+    let pod = context.pod_name(*smaller.ordinals.first()?);
     (smaller.ordinals.len() == 1 && larger.ordinals.len() > 1)
         .then(|| NextCommand::plugin(&format!("rebuild {pod}")))
 }
 
 /// Errors that follow from another error, or that cannot be repaired before it.
-const CONSEQUENCES: &[&Rule] = &[&kubernetes::NO_SERVER_RUNS, &cluster::NO_PRIMARY_SEEN];
+const CONSEQUENCE_RULES: &[&Rule] = &[&kubernetes::NO_SERVER_RUNS, &cluster::PRIMARY_UNCERTAIN];
 
 /// The commands of the error that has to be solved before this one, preferably on the same pod.
 fn commands_of_cause(finding: &Finding, findings: &[Finding]) -> Option<Vec<NextCommand>> {
-    if !CONSEQUENCES.contains(&finding.rule) && !replication::depends_on_others(finding.rule) {
+    if !CONSEQUENCE_RULES.contains(&finding.rule)
+        && !replication::may_need_other_server(finding.rule)
+    {
         return None;
     }
 
     let shares_pod = |other: &Finding| other.pods.iter().any(|pod| finding.pods.contains(pod));
     findings
         .iter()
-        .filter(|other| other.rule.severity == Severity::Error || other.rule.is_unseen())
-        .filter(|other| other.rule.severity > Severity::Info && !other.next.is_empty())
+        .filter(|other| {
+            other.rule.severity == Severity::Error || other.rule.is_about_missing_fact()
+        })
+        .filter(|other| other.rule.severity > Severity::Info && !other.next_commands.is_empty())
         .min_by_key(|other| !shares_pod(other))
-        .map(|cause| cause.next.clone())
+        .map(|cause| cause.next_commands.clone())
 }
 
-/// For an error that has to be corrected in the configuration: shows where that comes from.
-fn describe_subject(scene: &Scene, finding: &Finding) -> NextCommand {
-    let pod = ordinals_of(scene, finding).find_map(|ordinal| scene.pod(ordinal));
+/// The `kubectl describe` command for an error that has to be corrected in the configuration. It
+/// shows where the configuration comes from.
+fn describe_command(context: &VerdictContext, finding: &Finding) -> NextCommand {
+    let pod = affected_ordinals(context, finding).find_map(|ordinal| context.pod(ordinal));
     NextCommand::kubectl(&pod.map_or_else(
-        || format!("describe statefulset {}", scene.seen.target.name),
+        || format!("describe statefulset {}", context.snapshot.target.name),
         |pod| format!("describe pod {}", pod.name),
     ))
 }
 
-/// One and a half times the size of the largest data volume of these pods, in whole GiB. `None`: no claim template provides it.
-fn larger(scene: &Scene, finding: &Finding) -> Option<String> {
-    let template = data_template(scene.seen)?;
-    let claims = scene.seen.objects.claims.known().ok()?;
-    let own = |name: &str| {
+/// One and a half times the size of the largest data volume of these pods, in whole GiB. `None` if
+/// no claim template provides that volume.
+fn suggested_volume_size(context: &VerdictContext, finding: &Finding) -> Option<String> {
+    let template = data_claim_template(context.snapshot)?;
+    let claims = context.snapshot.objects.claims.known().ok()?;
+    let is_data_claim = |name: &str| {
         finding
             .pods
             .iter()
             .any(|pod| name == format!("{template}-{pod}"))
     };
+
     let sizes = claims
         .iter()
-        .filter(|claim| own(&claim.name))
+        .filter(|claim| is_data_claim(&claim.name))
         .filter_map(|claim| claim.capacity.as_ref()?.parse().ok());
     let largest = sizes.map(|size: Quantity| size.bytes).max()?;
     Some(format!("{}Gi", (largest + largest / 2).div_ceil(GIB)))

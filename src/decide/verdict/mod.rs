@@ -1,41 +1,43 @@
 //! The verdict: what is wrong with this cluster, worst first, and its state in one line.
 //!
-//! Sets of members are compared, not their numbers. The root cause is the finding; its consequences are its evidence.
+//! Sets of members are compared, not their counts. The root cause becomes the finding, and its
+//! consequences become its evidence.
 
 mod clients;
+mod context;
 mod cure;
 mod galera;
 mod kubernetes;
 mod managers;
+mod missing_statefulset;
 mod replication;
 mod retention;
-mod scene;
 mod services;
 mod start;
 mod storage;
-mod unmade;
-mod unseen;
+mod unreadable;
 
 use std::cmp::Reverse;
 
 use crate::model::kubernetes::Pod;
 use crate::model::snapshot::Snapshot;
 
-use super::exit::Standing;
+use super::exit::ServerAvailability;
 use super::finding::{Finding, NextCommand, Rule, Severity};
 use super::rules;
 
-use scene::{Scene, list};
+use context::{VerdictContext, join_with_and};
 
-pub(in crate::decide) use kubernetes::before;
-pub(in crate::decide) use replication::gtids::lost as lost_by_primary;
-pub use unmade::of_unmade;
+pub(in crate::decide) use kubernetes::format_age;
+pub use missing_statefulset::verdict_without_statefulset;
+pub(in crate::decide) use replication::gtids::transactions_lost_by_primary as lost_by_primary;
 
 /// The state of a cluster, in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum State {
+#[cfg_attr(test, schemars(rename = "State"))]
+pub enum ClusterState {
     /// Everything exists and is healthy.
     Healthy,
     /// It serves clients, but with less redundancy than intended, or at a risk.
@@ -46,7 +48,7 @@ pub enum State {
     Unknown,
 }
 
-impl State {
+impl ClusterState {
     /// The word used in output.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -59,116 +61,134 @@ impl State {
     }
 }
 
-/// The verdict of one check.
+/// The state and the findings of a cluster, from one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    pub state: State,
-    /// One line, beginning with the state.
+    pub state: ClusterState,
+    /// A one-line summary that begins with the state.
     pub headline: String,
-    /// The most severe first.
+    /// The findings, the most severe first.
     pub findings: Vec<Finding>,
 }
 
-/// The verdict of one check. It may be wrong: for about 6 s after a network partition begins, both sides still look whole (safety G1).
+/// Computes the verdict from one check. It may be wrong: for about 6 s after a network partition
+/// begins, both sides still look healthy (safety G1).
 #[must_use]
-pub fn verdict(seen: &Snapshot) -> Verdict {
-    let scene = Scene::new(seen);
-    let mut findings = kubernetes::findings(&scene);
-    findings.extend(galera::findings(&scene));
-    findings.extend(replication::findings(&scene));
-    findings.extend(clients::findings(&scene));
-    findings.extend(services::findings(&scene));
-    findings.extend(storage::findings(&scene));
-    findings.extend(retention::findings(&scene));
-    findings.extend(managers::findings(&scene));
-    findings.extend(unseen::findings(&scene));
-    findings.extend(managers::ready_lies(&scene, &findings));
-    let mut findings = joined(start::explained(&scene, findings));
+pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
+    let context = VerdictContext::new(snapshot);
+    let mut findings = kubernetes::kubernetes_findings(&context);
+    findings.extend(galera::galera_findings(&context));
+    findings.extend(replication::replication_findings(&context));
+    findings.extend(clients::client_findings(&context));
+    findings.extend(services::service_findings(&context));
+    findings.extend(storage::storage_findings(&context));
+    findings.extend(retention::check_claim_retention(&context));
+    findings.extend(managers::manager_findings(&context));
+    findings.extend(unreadable::unreadable_findings(&context));
+    findings.extend(managers::check_misleading_ready(&context, &findings));
+
+    let mut findings = merge_alike_findings(start::add_start_failure_causes(&context, findings));
     findings.sort_by(|a, b| {
-        let rank = |finding: &Finding| (Reverse(weight(finding.rule)), finding.rule.code);
+        let rank = |finding: &Finding| (Reverse(rule_weight(finding.rule)), finding.rule.code);
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
     });
-    cure::add_commands(&scene, &mut findings);
-    findings
+
+    cure::add_next_commands(&context, &mut findings);
+    for command in findings
         .iter_mut()
-        .flat_map(|finding| &mut finding.next)
-        .for_each(|command| name_container(&scene, command));
-    let state = state(&scene, &findings);
+        .flat_map(|finding| &mut finding.next_commands)
+    {
+        add_container_flag(&context, command);
+    }
+
+    let state = cluster_state(&context, &findings);
     Verdict {
         state,
-        headline: headline(&scene, state, &findings),
+        headline: format_headline(&context, state, &findings),
         findings,
     }
 }
 
-/// Of a pod with several containers `kubectl logs` shows the first one.
-fn name_container(scene: &Scene, command: &mut NextCommand) {
-    let NextCommand::Kubectl(words) = command else {
+/// Adds `-c CONTAINER` to a `kubectl logs` command for a pod with several containers, because
+/// kubectl would show the first one.
+fn add_container_flag(context: &VerdictContext, command: &mut NextCommand) {
+    let NextCommand::Kubectl(args) = command else {
         return;
     };
-    let [verb, pod, ..] = words.as_slice() else {
+    let [verb, pod, ..] = args.as_slice() else {
         return;
     };
-    let has_several = |pod: &Pod| pod.containers.len() > 1;
-    let several = scene
+
+    let has_several_containers = |pod: &Pod| pod.containers.len() > 1;
+    let needs_container = context
         .pods()
-        .any(|(_, other)| other.name == *pod && has_several(other));
-    if verb == "logs" && several && !words.iter().any(|word| word == "-c") {
-        let container = scene.seen.objects.stateful_set.layout.container.clone();
-        words.splice(2..2, ["-c".to_owned(), container]);
+        .any(|(_, other)| other.name == *pod && has_several_containers(other));
+    if verb == "logs" && needs_container && !args.iter().any(|word| word == "-c") {
+        let container = context
+            .snapshot
+            .objects
+            .stateful_set
+            .layout
+            .server_container
+            .clone();
+        args.splice(2..2, ["-c".to_owned(), container]);
     }
 }
 
-/// Joins findings that are the same on several pods. Findings with details of a single pod stay separate.
-fn joined(findings: Vec<Finding>) -> Vec<Finding> {
-    let apart = [
+/// Merges findings that are the same on several pods. Findings with details of a single pod stay
+/// separate.
+fn merge_alike_findings(findings: Vec<Finding>) -> Vec<Finding> {
+    let separate_codes = [
         rules::replication::ERRANT.code,
         rules::storage::CLAIM_DELETED.code,
         rules::kubernetes::SERVICE_TO_BAD_POD.code,
     ];
     // Each object that is not a pod has its own finding.
-    let is_apart = |code: &str| apart.contains(&code) || code.starts_with("MDB6");
-    let mut joined: Vec<Finding> = Vec::new();
+    let stays_separate = |code: &str| separate_codes.contains(&code) || code.starts_with("MDB6");
+
+    let mut merged: Vec<Finding> = Vec::new();
     for finding in findings {
         let cause = |finding: &Finding| {
             finding
-                .reason
+                .start_error
                 .as_ref()
                 .map(|reason| reason.rule.map(|rule| rule.code))
         };
-        let alike = |other: &&mut Finding| {
+        let is_alike = |other: &&mut Finding| {
             other.rule.code == finding.rule.code
                 && cause(other) == cause(&finding)
-                && !is_apart(finding.rule.code)
+                && !stays_separate(finding.rule.code)
         };
-        match joined.iter_mut().find(alike) {
+        match merged.iter_mut().find(is_alike) {
             Some(first) => {
                 first.pods.extend(finding.pods);
                 first.evidence.extend(finding.evidence);
             }
-            None => joined.push(finding),
+            None => merged.push(finding),
         }
     }
-    for finding in &mut joined {
+
+    for finding in &mut merged {
         let (named, others): (Vec<&String>, Vec<&String>) = finding
             .pods
             .iter()
-            .partition(|pod| mentions(&finding.summary, pod));
+            .partition(|pod| mentions_pod(&finding.summary, pod));
         if !named.is_empty() && !others.is_empty() {
-            finding.summary = format!("{}; likewise {}", finding.summary, list(&others));
+            finding.summary = format!("{}; likewise {}", finding.summary, join_with_and(&others));
         }
     }
-    joined
+
+    merged
 }
 
-fn mentions(summary: &str, pod: &str) -> bool {
+fn mentions_pod(summary: &str, pod: &str) -> bool {
     summary
         .split(|c: char| !(c.is_ascii_alphanumeric() || c == '-'))
         .any(|word| word == pod)
 }
 
-/// Rules that mean: clients cannot write, or acknowledged rows are in danger.
-const CRITICAL: &[&Rule] = &[
+/// The rules that mean that clients cannot write, or that acknowledged rows are in danger.
+const CRITICAL_RULES: &[&Rule] = &[
     &rules::kubernetes::SCALED_TO_ZERO,
     &rules::kubernetes::NO_PODS,
     &rules::kubernetes::SET_BEING_DELETED,
@@ -178,7 +198,7 @@ const CRITICAL: &[&Rule] = &[
     &rules::galera::SPLIT_BRAIN,
     &rules::galera::TWO_CLUSTERS,
     &rules::galera::ZERO_UUID,
-    &rules::galera::AHEAD,
+    &rules::galera::STOPPED_MEMBER_AHEAD,
     &rules::replication::NO_PRIMARY,
     &rules::replication::PRIMARY_READ_ONLY,
     &rules::replication::TWO_WRITABLE,
@@ -186,15 +206,20 @@ const CRITICAL: &[&Rule] = &[
     &rules::replication::INDEPENDENT,
     &rules::storage::CLAIM_DELETED,
     &rules::storage::CLAIMS_GO_WITH_SET,
-    &rules::managers::MAINTENANCE_SHUTS_OUT,
+    &rules::managers::MAINTENANCE_BLOCKS_CLIENTS,
 ];
 
-/// How much a rule weighs in the order of findings and in the state.
-fn weight(rule: &Rule) -> FindingWeight {
+/// The weight of a rule, which determines the order of findings and the state of the cluster.
+fn rule_weight(rule: &Rule) -> FindingWeight {
     match rule.severity {
-        _ if CRITICAL.iter().any(|critical| critical.code == rule.code) => FindingWeight::Critical,
+        _ if CRITICAL_RULES
+            .iter()
+            .any(|critical| critical.code == rule.code) =>
+        {
+            FindingWeight::Critical
+        }
         Severity::Error => FindingWeight::Error,
-        Severity::Warning if rule.is_unseen() => FindingWeight::Unseen,
+        Severity::Warning if rule.is_about_missing_fact() => FindingWeight::MissingFact,
         Severity::Warning => FindingWeight::Warning,
         Severity::Info => FindingWeight::Info,
     }
@@ -204,58 +229,76 @@ fn weight(rule: &Rule) -> FindingWeight {
 enum FindingWeight {
     Info,
     Warning,
-    Unseen,
+    MissingFact,
     Error,
     Critical,
 }
 
-fn state(scene: &Scene, findings: &[Finding]) -> State {
-    let blind = scene
-        .wanted()
-        .any(|ordinal| matches!(scene.standing(ordinal), Standing::Unseen(_)));
-    let none_is_up = scene
-        .wanted()
-        .all(|ordinal| scene.standing(ordinal) != Standing::Up);
-    match findings.iter().map(|finding| weight(finding.rule)).max() {
-        Some(FindingWeight::Critical) => State::Critical,
-        Some(FindingWeight::Error) if (none_is_up && !blind) || clients::are_turned_away(scene) => {
-            State::Critical
+fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState {
+    let has_unqueried_server = context.desired_ordinals().any(|ordinal| {
+        matches!(
+            context.availability(ordinal),
+            ServerAvailability::Unknown(_)
+        )
+    });
+    let none_responds = context
+        .desired_ordinals()
+        .all(|ordinal| context.availability(ordinal) != ServerAvailability::Responding);
+
+    match findings
+        .iter()
+        .map(|finding| rule_weight(finding.rule))
+        .max()
+    {
+        Some(FindingWeight::Critical) => ClusterState::Critical,
+        Some(FindingWeight::Error)
+            if (none_responds && !has_unqueried_server)
+                || clients::are_all_writers_refused(context) =>
+        {
+            ClusterState::Critical
         }
-        Some(FindingWeight::Error) => State::Degraded,
-        Some(FindingWeight::Unseen) => State::Unknown,
-        _ if blind => State::Unknown,
-        Some(FindingWeight::Warning) => State::Degraded,
-        Some(FindingWeight::Info) | None => State::Healthy,
+        Some(FindingWeight::Error) => ClusterState::Degraded,
+        Some(FindingWeight::MissingFact) => ClusterState::Unknown,
+        _ if has_unqueried_server => ClusterState::Unknown,
+        Some(FindingWeight::Warning) => ClusterState::Degraded,
+        Some(FindingWeight::Info) | None => ClusterState::Healthy,
     }
 }
 
-/// `Degraded: 2 of 3 members Synced in one primary component; the server of db-2 is crash-looping (2 more findings)`.
-fn headline(scene: &Scene, state: State, findings: &[Finding]) -> String {
-    let shape = galera::shape(scene).or_else(|| replication::shape(scene));
-    let worst = findings
-        .first()
-        .filter(|finding| weight(finding.rule) > FindingWeight::Info && state != State::Healthy);
+/// The one-line summary, such as `Degraded: 2 of 3 members Synced in one primary component; the
+/// server of db-2 is crash-looping (2 more findings)`.
+fn format_headline(context: &VerdictContext, state: ClusterState, findings: &[Finding]) -> String {
+    let topology_summary =
+        galera::galera_summary(context).or_else(|| replication::replication_summary(context));
+    let worst = findings.first().filter(|finding| {
+        rule_weight(finding.rule) > FindingWeight::Info && state != ClusterState::Healthy
+    });
     let parts: Vec<String> = match (state, worst) {
-        (State::Critical, Some(worst)) => vec![worst.summary.clone()],
-        (_, Some(worst)) => shape.into_iter().chain([worst.summary.clone()]).collect(),
-        (_, None) => shape.into_iter().collect(),
+        (ClusterState::Critical, Some(worst)) => vec![worst.summary.clone()],
+        (_, Some(worst)) => topology_summary
+            .into_iter()
+            .chain([worst.summary.clone()])
+            .collect(),
+        (_, None) => topology_summary.into_iter().collect(),
     };
-    let more = findings
+
+    let more_count = findings
         .iter()
         .filter(|finding| finding.rule.severity > Severity::Info)
         .count()
         .saturating_sub(1);
-    let more = match more {
+    let more_suffix = match more_count {
         0 => String::new(),
         1 => " (1 more finding)".to_owned(),
-        more => format!(" ({more} more findings)"),
+        count => format!(" ({count} more findings)"),
     };
-    let said = if parts.is_empty() {
+
+    let summary = if parts.is_empty() {
         "the state of its servers is unknown".to_owned()
     } else {
         parts.join("; ")
     };
-    format!("{}: {said}{more}", state.name())
+    format!("{}: {summary}{more_suffix}", state.name())
 }
 
 #[cfg(test)]

@@ -5,64 +5,74 @@ use crate::decide::rules::storage as rule;
 use crate::model::kubernetes::Claim;
 use crate::model::operator::OperatorView;
 
-use crate::decide::verdict::scene::{Scene, list};
+use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// The StatefulSet, or the object that owns it, is being deleted: this is the last chance to keep the volumes.
-pub(super) fn findings(scene: &Scene) -> Option<Finding> {
-    let set = &scene.seen.objects.stateful_set;
-    let manager = &scene.seen.objects.manager;
+/// The finding that the PVCs are about to be deleted with the StatefulSet or its owner, with the
+/// commands that still keep them.
+pub(super) fn check_claim_retention(context: &VerdictContext) -> Option<Finding> {
+    let set = &context.snapshot.objects.stateful_set;
+    let manager = &context.snapshot.objects.manager;
     let owner = manager
         .operator()
-        .filter(|operator| operator.owns)
-        .and_then(|_| manager.view());
-    let of_owner = owner.and_then(|view: &OperatorView| view.deletion);
-    let at = set
-        .deletion
-        .or(of_owner)
+        .filter(|operator| operator.owns_stateful_set)
+        .and_then(|_| manager.operator_view());
+    let owner_deleted_at = owner.and_then(|view: &OperatorView| view.deletion_timestamp);
+    let deleted_at = set
+        .deletion_timestamp
+        .or(owner_deleted_at)
         .filter(|_| set.deletes_claims_when_deleted)?;
-    let claims = scene
-        .seen
+
+    let claims = context
+        .snapshot
         .objects
         .claims
         .known()
         .map_or(&[][..], Vec::as_slice);
-    let own: Vec<&Claim> = claims
+    let own_claims: Vec<&Claim> = claims
         .iter()
         .filter(|claim| set.ordinal_of_claim(&claim.name).is_some())
         .collect();
-    let names: Vec<&str> = own.iter().map(|claim| claim.name.as_str()).collect();
-    let which = if names.is_empty() {
+    let names: Vec<&str> = own_claims.iter().map(|claim| claim.name.as_str()).collect();
+    let claim_list = if names.is_empty() {
         "its volumes".to_owned()
     } else {
-        list(&names)
+        join_with_and(&names)
     };
+
     let finding = Finding::new(
         &rule::CLAIMS_GO_WITH_SET,
-        format!("{} is being deleted, and {which} with it", set.name),
+        format!("{} is being deleted, and {claim_list} with it", set.name),
     )
-    .seen(
+    .with_evidence(
         "spec.persistentVolumeClaimRetentionPolicy.whenDeleted",
         "Delete",
     )
-    .seen("metadata.deletionTimestamp", at);
-    if set.deletion.is_none() {
+    .with_evidence("metadata.deletionTimestamp", deleted_at);
+
+    if set.deletion_timestamp.is_none() {
         // The controller then removes the owner references from the PVCs.
-        let keep = r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenDeleted":"Retain"}}}"#;
-        return Some(finding.kubectl(&format!(
-            "patch statefulset {} --type=merge -p {keep}",
+        let retain_patch =
+            r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenDeleted":"Retain"}}}"#;
+        return Some(finding.suggest_kubectl(&format!(
+            "patch statefulset {} --type=merge -p {retain_patch}",
             set.name
         )));
     }
+
     Some(
-        own.into_iter()
-            .filter_map(rescue)
-            .fold(finding, |finding, line| finding.kubectl(&line)),
+        own_claims
+            .into_iter()
+            .filter_map(retain_data_arguments)
+            .fold(finding, |finding, arguments| {
+                finding.suggest_kubectl(&arguments)
+            }),
     )
 }
 
-/// A PVC that is itself marked for deletion cannot be kept any more, but its volume can.
-fn rescue(claim: &Claim) -> Option<String> {
-    Some(match (claim.deletion, &claim.volume) {
+/// The `kubectl` arguments that keep the data of a PVC. A PVC that is already marked for deletion
+/// cannot be kept, but its volume can.
+fn retain_data_arguments(claim: &Claim) -> Option<String> {
+    Some(match (claim.deletion_timestamp, &claim.volume_name) {
         (None, _) => format!(
             "patch pvc {} --type=merge -p {}",
             claim.name, r#"{"metadata":{"ownerReferences":null}}"#

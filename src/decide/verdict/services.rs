@@ -6,83 +6,98 @@ use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::model::galera::Component;
 use crate::model::names::Ordinal;
-use crate::model::replica::IoThread;
+use crate::model::replica::IoThreadState;
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
-use crate::decide::verdict::scene::{Scene, list, verb};
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-/// Services for clients with ready endpoints that cannot serve them. Headless ones are for the members.
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
+/// Findings for Services whose ready endpoints cannot serve clients. Headless Services are skipped:
+/// they are for the members.
+pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
     let (Ok(services), Ok(slices)) = (
-        scene.seen.objects.services.known(),
-        scene.seen.objects.endpoint_slices.known(),
+        context.snapshot.objects.services.known(),
+        context.snapshot.objects.endpoint_slices.known(),
     ) else {
         return Vec::new();
     };
-    let mut found = Vec::new();
-    for service in services.iter().filter(|service| !service.headless) {
-        let ready: BTreeMap<Ordinal, &String> = slices
+
+    let mut findings = Vec::new();
+    for service in services.iter().filter(|service| !service.is_headless) {
+        let ready_pods: BTreeMap<Ordinal, &String> = slices
             .iter()
             .filter(|slice| slice.service == service.name)
             .flat_map(|slice| &slice.endpoints)
-            .filter(|(_, ready)| **ready)
-            .filter_map(|(pod, _)| Some((Ordinal::of_pod(&scene.seen.target.name, pod)?, pod)))
+            .filter(|(_, is_ready)| **is_ready)
+            .filter_map(|(pod, _)| {
+                Some((
+                    Ordinal::from_pod_name(&context.snapshot.target.name, pod)?,
+                    pod,
+                ))
+            })
             .collect();
-        let bad: Vec<(&String, String)> = ready
+        let faulty_pods: Vec<(&String, String)> = ready_pods
             .iter()
-            .filter_map(|(ordinal, pod)| Some((*pod, what_is_wrong(scene, *ordinal)?)))
+            .filter_map(|(ordinal, pod)| Some((*pod, describe_client_problem(context, *ordinal)?)))
             .collect();
-        let halves = in_halves(scene, &ready);
-        if bad.is_empty() && halves.is_empty() {
+        let sides = endpoints_by_split_side(context, &ready_pods);
+        if faulty_pods.is_empty() && sides.is_empty() {
             continue;
         }
-        let names: Vec<&String> = bad.iter().map(|(pod, _)| *pod).collect();
-        let summary = match bad.as_slice() {
+
+        let names: Vec<&String> = faulty_pods.iter().map(|(pod, _)| *pod).collect();
+        let summary = match faulty_pods.as_slice() {
             [] => format!(
                 "Service {} sends clients to both sides of a split brain",
                 service.name
             ),
-            [(pod, wrong)] => format!(
-                "Service {} sends clients to {pod}, which {wrong}",
+            [(pod, problem)] => format!(
+                "Service {} sends clients to {pod}, which {problem}",
                 service.name
             ),
             _ => {
-                let verb = verb(&names, "does", "do");
+                let verb = singular_or_plural(&names, "does", "do");
                 format!(
                     "Service {} sends clients to {}, which {verb} not serve them correctly",
                     service.name,
-                    list(&names)
+                    join_with_and(&names)
                 )
             }
         };
-        let pods: Vec<&String> = ready.values().copied().collect();
-        let mut finding = Finding::new(&rule::SERVICE_TO_BAD_POD, summary).seen(
+
+        let pods: Vec<&String> = ready_pods.values().copied().collect();
+        let mut finding = Finding::new(&rule::SERVICE_TO_BAD_POD, summary).with_evidence(
             format!("ready endpoints of service/{}", service.name),
-            list(&pods),
+            join_with_and(&pods),
         );
-        for (pod, wrong) in &bad {
-            finding = finding.seen(format!("server of {pod}"), wrong);
+        for (pod, problem) in &faulty_pods {
+            finding = finding.with_evidence(format!("server of {pod}"), problem);
         }
-        for half in halves {
-            finding = finding.seen("primary component", half);
+        for side in sides {
+            finding = finding.with_evidence("primary component", side);
         }
-        let slices = format!(
+
+        let get_slices = format!(
             "get endpointslices -l kubernetes.io/service-name={}",
             service.name
         );
-        found.push(finding.kubectl(&slices).about(names));
+        findings.push(finding.suggest_kubectl(&get_slices).with_pods(names));
     }
-    found
+
+    findings
 }
 
-/// What clients of this server notice. A donor serves them, and a server that may be starting is not reported.
-fn what_is_wrong(scene: &Scene, ordinal: Ordinal) -> Option<String> {
-    let Ok(server) = &scene.member(ordinal)?.server.known() else {
-        return (scene.serves(ordinal) == Some(false)).then(|| "does not respond".to_owned());
+/// The problem that clients of this server notice, as a phrase. A donor serves clients, and a
+/// server that may be starting is not reported.
+fn describe_client_problem(context: &VerdictContext, ordinal: Ordinal) -> Option<String> {
+    let Ok(server) = &context.member(ordinal)?.server.known() else {
+        return (context.can_serve_clients(ordinal) == Some(false))
+            .then(|| "does not respond".to_owned());
     };
-    if super::clients::closed(scene, server).is_some() {
+
+    if super::clients::network_blocking_setting(context, server).is_some() {
         return Some("accepts no connections from other pods".to_owned());
     }
+
     if let Some(galera) = &server.galera {
         let status = &galera.status;
         return match (&status.cluster_status, &status.local_state) {
@@ -91,7 +106,7 @@ fn what_is_wrong(scene: &Scene, ordinal: Ordinal) -> Option<String> {
                 Some("has left the cluster".to_owned())
             }
             (ClusterStatus::Primary, LocalState::Synced | LocalState::DonorDesynced)
-                if status.ready =>
+                if status.is_ready =>
             {
                 None
             }
@@ -103,24 +118,30 @@ fn what_is_wrong(scene: &Scene, ordinal: Ordinal) -> Option<String> {
             }
         };
     }
-    let stopped = server
+
+    let is_stopped = server
         .channels
         .iter()
-        .any(|channel| !channel.sql_running || channel.io == IoThread::No);
-    stopped.then(|| "has stopped replicating".to_owned())
+        .any(|channel| !channel.is_sql_thread_running || channel.io_thread == IoThreadState::No);
+    is_stopped.then(|| "has stopped replicating".to_owned())
 }
 
-/// The endpoints of this Service on each side of a split brain; empty if it does not select both sides.
-fn in_halves(scene: &Scene, ready: &BTreeMap<Ordinal, &String>) -> Vec<String> {
-    let split = scene.groups.split_brain();
-    let of = |component: &&Component| {
-        let inside: Vec<&String> = component
+/// The endpoints of this Service on each side of a split brain; empty if it does not select both
+/// sides.
+fn endpoints_by_split_side(
+    context: &VerdictContext,
+    ready_pods: &BTreeMap<Ordinal, &String>,
+) -> Vec<String> {
+    let split = context.groups.split_brain_components();
+    let endpoints_in = |component: &&Component| {
+        let endpoints: Vec<&String> = component
             .ordinals
             .iter()
-            .filter_map(|ordinal| ready.get(ordinal).copied())
+            .filter_map(|ordinal| ready_pods.get(ordinal).copied())
             .collect();
-        (!inside.is_empty()).then(|| list(&inside))
+        (!endpoints.is_empty()).then(|| join_with_and(&endpoints))
     };
-    let halves: Vec<String> = split.iter().filter_map(of).collect();
-    if halves.len() > 1 { halves } else { Vec::new() }
+
+    let sides: Vec<String> = split.iter().filter_map(endpoints_in).collect();
+    if sides.len() > 1 { sides } else { Vec::new() }
 }

@@ -6,39 +6,49 @@ use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
 
 use super::kubernetes::events;
-use crate::decide::exit::Standing;
-use crate::decide::verdict::scene::{Scene, list};
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// Used percent from which a volume is filling up, and from which it counts as full.
-const FILLING: u64 = 85;
-const FULL: u64 = 95;
+/// The used percentage from which a volume counts as filling up.
+const VOLUME_FILLING_PERCENT: u64 = 85;
+/// The used percentage from which a volume counts as full.
+const VOLUME_FULL_PERCENT: u64 = 95;
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let mut found: Vec<Finding> = scene
+pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = context
         .pods()
-        .filter_map(|(_, pod)| claim_problem(scene, pod))
+        .filter_map(|(_, pod)| check_claim_status(context, pod))
         .collect();
-    found.extend(
-        scene
+    findings.extend(
+        context
             .pods()
-            .filter_map(|(_, pod)| claim_deleted(scene, pod)),
+            .filter_map(|(_, pod)| check_terminating_claims(context, pod)),
     );
-    found.extend(space(scene, &rule::VOLUME_FULL, FULL..=u64::MAX));
-    found.extend(space(scene, &rule::VOLUME_FILLING, FILLING..=FULL - 1));
-    found.extend(lost_with_pod(scene));
-    found.extend(flush(scene));
-    found
+    findings.extend(check_volume_usage(
+        context,
+        &rule::VOLUME_FULL,
+        VOLUME_FULL_PERCENT..=u64::MAX,
+    ));
+    findings.extend(check_volume_usage(
+        context,
+        &rule::VOLUME_FILLING,
+        VOLUME_FILLING_PERCENT..=VOLUME_FULL_PERCENT - 1,
+    ));
+    findings.extend(check_ephemeral_data(context));
+    findings.extend(check_flush_log_at_commit(context));
+    findings
 }
 
 /// Whether a PVC is the reason why this pod does not run.
-pub(super) fn blames_claim(scene: &Scene, pod: &Pod) -> bool {
-    claim_problem(scene, pod).is_some()
+pub(super) fn is_blocked_by_claim(context: &VerdictContext, pod: &Pod) -> bool {
+    check_claim_status(context, pod).is_some()
 }
 
-/// A PVC of this pod that is missing, lost, or without a volume for which the pod waits.
-fn claim_problem(scene: &Scene, pod: &Pod) -> Option<Finding> {
-    let claims = scene.seen.objects.claims.known().ok()?;
-    pod.claims.iter().find_map(|name| {
+/// The finding for a PVC of this pod that is missing or lost, or that has no volume while the pod
+/// waits for it.
+fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
+    let claims = context.snapshot.objects.claims.known().ok()?;
+    pod.claim_names.iter().find_map(|name| {
         let claim = claims.iter().find(|claim| claim.name == *name);
         let (rule, summary): (&'static Rule, _) = match claim.map(|claim| claim.phase.as_str()) {
             None => (
@@ -55,86 +65,94 @@ fn claim_problem(scene: &Scene, pod: &Pod) -> Option<Finding> {
             ),
             Some(_) => return None,
         };
+
         let phase = claim.map_or("not found", |claim| claim.phase.as_str());
         let mut finding =
-            Finding::new(rule, summary).seen(format!("status.phase of pvc/{name}"), phase);
+            Finding::new(rule, summary).with_evidence(format!("status.phase of pvc/{name}"), phase);
         if let Some(class) = claim.and_then(|claim| claim.storage_class.as_ref()) {
-            finding = finding.seen(format!("storage class of pvc/{name}"), class);
+            finding = finding.with_evidence(format!("storage class of pvc/{name}"), class);
         }
-        if let Some(reason) = &pod.unscheduled {
-            finding = finding.seen(
+        if let Some(reason) = &pod.unscheduled_reason {
+            finding = finding.with_evidence(
                 format!("condition PodScheduled of pod/{}", pod.name),
                 reason,
             );
         }
-        let finding = events::tell(
-            scene,
+
+        let finding = events::with_newest_event(
+            context,
             finding,
             &format!("PersistentVolumeClaim/{name}"),
             &["ProvisioningFailed", "FailedBinding"],
         );
         Some(
             finding
-                .kubectl(&format!("describe pvc {name}"))
-                .about([&pod.name]),
+                .suggest_kubectl(&format!("describe pvc {name}"))
+                .with_pods([&pod.name]),
         )
     })
 }
 
-/// Whether the scheduler reports that the pod waits for its PVCs. A PVC that waits for its first consumer is Pending because the pod
-/// is not scheduled, not the other way round.
+/// Whether the scheduler reports that the pod waits for its PVCs. A PVC that waits for its first
+/// consumer is Pending because the pod is not scheduled, not the other way round.
 fn waits_for_claim(pod: &Pod) -> bool {
-    pod.unscheduled.as_ref().is_some_and(|reason| {
+    pod.unscheduled_reason.as_ref().is_some_and(|reason| {
         let reason = reason.to_lowercase();
         reason.contains("persistentvolumeclaim") || reason.contains("persistent volume")
     })
 }
 
-/// A PVC that is deleted as soon as its pod stops (safety B11).
-fn claim_deleted(scene: &Scene, pod: &Pod) -> Option<Finding> {
-    let claims = scene.seen.objects.claims.known().ok()?;
-    let doomed: Vec<&Claim> = claims
+/// The finding for a PVC that is deleted as soon as its pod stops (safety B11).
+fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
+    let claims = context.snapshot.objects.claims.known().ok()?;
+    let terminating: Vec<&Claim> = claims
         .iter()
-        .filter(|claim| pod.claims.contains(&claim.name) && claim.deletion.is_some())
+        .filter(|claim| pod.claim_names.contains(&claim.name) && claim.deletion_timestamp.is_some())
         .collect();
-    let (first, runs) = (
-        doomed.first()?,
-        pod.containers
-            .iter()
-            .any(|c| matches!(c.state, ContainerState::Running { .. })),
-    );
-    let under = if runs { "of the running pod" } else { "of" };
+    let first = terminating.first()?;
+    let is_running = pod
+        .containers
+        .iter()
+        .any(|container| matches!(container.state, ContainerState::Running { .. }));
+
+    let pod_phrase = if is_running {
+        "of the running pod"
+    } else {
+        "of"
+    };
     let summary = format!(
-        "PVC {} {under} {} is being deleted: its data is deleted when the pod stops",
+        "PVC {} {pod_phrase} {} is being deleted: its data is deleted when the pod stops",
         first.name, pod.name
     );
     let mut finding = Finding::new(&rule::CLAIM_DELETED, summary);
-    for claim in &doomed {
-        if let Some(at) = claim.deletion {
-            finding = finding.seen(
+
+    for claim in &terminating {
+        if let Some(deleted_at) = claim.deletion_timestamp {
+            finding = finding.with_evidence(
                 format!("metadata.deletionTimestamp of pvc/{}", claim.name),
-                at,
+                deleted_at,
             );
         }
-        if let Some(volume) = &claim.volume {
+        if let Some(volume) = &claim.volume_name {
             finding = finding
-                .seen(format!("volume of pvc/{}", claim.name), volume)
-                .kubectl(&format!("patch pv {volume} -p {{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}"));
+                .with_evidence(format!("volume of pvc/{}", claim.name), volume)
+                .suggest_kubectl(&format!("patch pv {volume} -p {{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}"));
         }
     }
-    Some(finding.about([&pod.name]))
+
+    Some(finding.with_pods([&pod.name]))
 }
 
-/// Data volumes used to a percentage in this range.
-fn space(
-    scene: &Scene,
+/// The finding for data volumes whose used percentage is in this range.
+fn check_volume_usage(
+    context: &VerdictContext,
     rule: &'static Rule,
     range: std::ops::RangeInclusive<u64>,
 ) -> Option<Finding> {
-    let full: Vec<(String, u64, String)> = scene
+    let in_range: Vec<(String, u64, String)> = context
         .pods()
         .filter_map(|(ordinal, pod)| {
-            let disk = scene.files(ordinal)?;
+            let disk = context.files(ordinal)?;
             let percent = disk.space.used_percent();
             let detail = format!(
                 "{percent} % used, {} MiB available",
@@ -145,79 +163,89 @@ fn space(
                 .then(|| (pod.name.clone(), percent, detail))
         })
         .collect();
-    let worst = full.iter().map(|(_, percent, _)| *percent).max()?;
-    let names: Vec<&String> = full.iter().map(|(name, _, _)| name).collect();
+
+    let worst = in_range.iter().map(|(_, percent, _)| *percent).max()?;
+    let names: Vec<&String> = in_range.iter().map(|(name, _, _)| name).collect();
     let summary = match names.as_slice() {
         [name] => format!("the data volume of {name} is {worst} % full"),
         _ => format!(
             "the data volumes of {} are up to {worst} % full",
-            list(&names)
+            join_with_and(&names)
         ),
     };
+
     let mut finding = Finding::new(rule, summary);
-    for (name, _, detail) in &full {
-        finding = finding.seen(format!("data volume of {name}"), detail);
+    for (name, _, detail) in &in_range {
+        finding = finding.with_evidence(format!("data volume of {name}"), detail);
     }
-    Some(finding.kubectl("get pvc").about(names))
+    Some(finding.suggest_kubectl("get pvc").with_pods(names))
 }
 
-/// Folders of a database that are deleted together with its pod. All pods are made from one template.
-fn lost_with_pod(scene: &Scene) -> Option<Finding> {
-    let seen = scene.seen;
-    let is_seen = |ordinal: &Ordinal| {
-        scene.files(*ordinal).is_some() || scene.standing(*ordinal) == Standing::Up
+/// The finding for a database folder that is deleted together with its pod. One pod is enough,
+/// because all have the same template.
+fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
+    let snapshot = context.snapshot;
+    let was_read = |ordinal: &Ordinal| {
+        context.files(*ordinal).is_some()
+            || context.availability(*ordinal) == ServerAvailability::Responding
     };
-    let (pod, folder) = scene
+    let (pod, folder) = context
         .pods()
-        .filter(|(ordinal, _)| is_seen(ordinal))
-        .find_map(|(ordinal, pod)| Some((&pod.name, seen.lost_with_pod(ordinal)?)))?;
-    let (contents, path) = (folder.contents, &folder.path);
+        .filter(|(ordinal, _)| was_read(ordinal))
+        .find_map(|(ordinal, pod)| Some((&pod.name, snapshot.folder_lost_with_pod(ordinal)?)))?;
+
+    let contents = folder.contents;
+    let path = &folder.path;
     let mut finding = Finding::new(
         &rule::LOST_WITH_POD,
         format!("the {contents} {path} is deleted together with its pod"),
     )
-    .seen(format!("{path} in {pod} is on"), &folder.medium);
-    let claims = seen
+    .with_evidence(format!("{path} in {pod} is on"), &folder.medium);
+
+    let claim_mounts = snapshot
         .objects
         .stateful_set
         .layout
         .mounts
         .iter()
         .filter(|mount| mount.source == VolumeSource::Claim);
-    for mount in claims {
-        finding = finding.seen(
+    for mount in claim_mounts {
+        finding = finding.with_evidence(
             format!("volume {} is mounted at", mount.volume),
             &mount.path,
         );
     }
-    Some(finding.about(scene.pods().map(|(_, pod)| pod.name.clone())))
+
+    Some(finding.with_pods(context.pods().map(|(_, pod)| pod.name.clone())))
 }
 
-fn flush(scene: &Scene) -> Option<Finding> {
-    let loose: Vec<(Ordinal, u32)> = scene
-        .up()
+fn check_flush_log_at_commit(context: &VerdictContext) -> Option<Finding> {
+    let non_durable: Vec<(Ordinal, u32)> = context
+        .responding_servers()
         .filter(|(_, server)| server.flush_log_at_commit != 1)
         .map(|(ordinal, server)| (ordinal, server.flush_log_at_commit))
         .collect();
-    let names: Vec<String> = loose
+    let names: Vec<String> = non_durable
         .iter()
-        .map(|(ordinal, _)| scene.pod_name(*ordinal))
+        .map(|(ordinal, _)| context.pod_name(*ordinal))
         .collect();
+
     let mut finding = Finding::new(
         &rule::FLUSH_NOT_ONE,
         format!(
             "{} can lose acknowledged rows in a power failure",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    for (ordinal, value) in &loose {
-        finding = finding.seen(
+    for (ordinal, value) in &non_durable {
+        finding = finding.with_evidence(
             format!(
                 "innodb_flush_log_at_trx_commit on {}",
-                scene.pod_name(*ordinal)
+                context.pod_name(*ordinal)
             ),
             value,
         );
     }
-    (!loose.is_empty()).then(|| finding.about(names))
+
+    (!non_durable.is_empty()).then(|| finding.with_pods(names))
 }

@@ -7,7 +7,7 @@ use crate::decide::finding::NextCommand;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
 
-use super::data_template;
+use super::data_claim_template;
 
 /// An entry of `spec.volumeClaimTemplates`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,18 +19,18 @@ pub struct ClaimTemplate {
 impl ClaimTemplate {
     /// The template that provides the data directory.
     #[must_use]
-    pub fn of_data(seen: &Snapshot) -> Option<Self> {
-        let name = data_template(seen)?.to_owned();
-        let templates = &seen.objects.stateful_set.claim_templates;
+    pub fn for_data_directory(snapshot: &Snapshot) -> Option<Self> {
+        let name = data_claim_template(snapshot)?.to_owned();
+        let templates = &snapshot.objects.stateful_set.claim_templates;
         let index = templates.iter().position(|template| *template == name)?;
         Some(Self { index, name })
     }
 
-    /// Saves the StatefulSet `set`, changes the size in a copy, and replaces the StatefulSet by that
-    /// copy while its pods keep running.
+    /// Saves the StatefulSet `set`, changes the size in a copy, and replaces the StatefulSet by
+    /// that copy while its pods keep running.
     ///
-    /// A shell runs all pasted lines, even if one fails. A line that fails leaves an empty file, and
-    /// `replace`, unlike `delete` followed by `create`, then deletes nothing. The files are not
+    /// A shell runs all pasted lines, even if one fails. A line that fails leaves an empty file,
+    /// and `replace`, unlike `delete` followed by `create`, then deletes nothing. The files are not
     /// called `NAME.yaml`, which is likely to be the user's own manifest.
     #[must_use]
     pub fn resize_commands(&self, set: &str, size: &Quantity) -> Vec<NextCommand> {

@@ -1,179 +1,198 @@
-//! Whether volumes can be expanded, and which of them are to be.
+//! Decides whether the volumes of a cluster can be expanded, and which of them need it.
 
 use crate::decide::operation::manager::refusals;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::rules::volumes::{CLAIM_UNFIT, CLASS_EXPANDS_NOT, NEVER_SHRINKS};
+use crate::decide::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
-use crate::model::volumes::{StorageClass, Volume};
+use crate::model::volumes::{PvcDetails, StorageClass};
 
-use super::{data_template, named_data_claim};
+use super::{data_claim_template, named_data_claim};
 
-/// What is to be done.
+/// What `pvc expand` has to do.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Expansion {
+pub enum ExpansionDecision {
     Refuse(Refusal),
     /// Every volume has the size already.
-    Nothing,
-    /// One after the other.
-    Go(Vec<Growth>),
+    NothingToDo,
+    /// Expand these PVCs, one after the other.
+    Expand(Vec<ClaimExpansion>),
 }
 
 /// One PVC that is to be expanded, or whose expansion is not complete.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Growth {
+pub struct ClaimExpansion {
     pub ordinal: Ordinal,
-    pub volume: Volume,
-    /// The size was requested before: only wait for it.
-    pub asked: bool,
+    pub volume: PvcDetails,
+    /// The size was requested earlier, so it only has to be waited for.
+    pub is_already_requested: bool,
 }
 
-/// The PVCs with the data of each member.
-fn wanted<'a>(
-    seen: &Snapshot,
-    volumes: &'a [Volume],
+/// For each desired member: its ordinal, the name of its data PVC, and that PVC if it exists.
+fn member_data_claims<'a>(
+    snapshot: &Snapshot,
+    volumes: &'a [PvcDetails],
     template: &str,
-) -> Vec<(Ordinal, String, Option<&'a Volume>)> {
-    let set = &seen.objects.stateful_set;
-    set.wanted()
+) -> Vec<(Ordinal, String, Option<&'a PvcDetails>)> {
+    let set = &snapshot.objects.stateful_set;
+    set.desired_ordinals()
         .map(|ordinal| {
-            let name = format!("{template}-{}", ordinal.pod(&set.name));
+            let name = format!("{template}-{}", ordinal.pod_name(&set.name));
             let found = volumes.iter().find(|volume| volume.name == name);
             (ordinal, name, found)
         })
         .collect()
 }
 
-/// Decides before anything changes. `classes`: those of the PVCs, by name.
+/// Decides which PVCs to expand to `size`, before anything is changed. `classes` has the
+/// StorageClasses of the PVCs, by name.
 ///
 /// # Errors
-/// A class is not known.
-pub fn expansion(
-    seen: &Snapshot,
-    volumes: &[Volume],
+/// If a StorageClass or the requested size of a PVC is unknown.
+pub fn decide_expansion(
+    snapshot: &Snapshot,
+    volumes: &[PvcDetails],
     classes: &[(&str, Fact<Option<StorageClass>>)],
     size: &Quantity,
-) -> Result<Expansion, Why> {
-    if let Some(refusal) = of_the_set(seen, size) {
-        return Ok(Expansion::Refuse(refusal));
+) -> Result<ExpansionDecision, Why> {
+    if let Some(refusal) = stateful_set_refusal(snapshot, size) {
+        return Ok(ExpansionDecision::Refuse(refusal));
     }
-    let name = &seen.target.name;
-    let Some(template) = data_template(seen) else {
-        return Ok(Expansion::Refuse(not_of_the_set(seen, size)));
+
+    let name = &snapshot.target.name;
+    let Some(template) = data_claim_template(snapshot) else {
+        return Ok(ExpansionDecision::Refuse(no_claim_template_refusal(
+            snapshot, size,
+        )));
     };
-    let claims = wanted(seen, volumes, template);
-    let mut all = Vec::new();
-    let mut unfit = Vec::new();
+
+    let claims = member_data_claims(snapshot, volumes, template);
+    let mut expandable = Vec::new();
+    let mut not_expandable = Vec::new();
     for (ordinal, name, volume) in claims {
-        match volume.map(|volume| (volume, obstacle(volume))) {
-            None => unfit.push((name, "there is no PVC of this name".to_owned())),
-            Some((_, Some(why))) => unfit.push((name, why)),
-            Some((volume, None)) => all.push((ordinal, volume, requested(volume)?)),
+        match volume.map(|volume| (volume, expansion_obstacle(volume))) {
+            None => not_expandable.push((name, "there is no PVC of this name".to_owned())),
+            Some((_, Some(why))) => not_expandable.push((name, why)),
+            Some((volume, None)) => expandable.push((ordinal, volume, requested_size(volume)?)),
         }
     }
-    if all.is_empty() && unfit.is_empty() {
-        unfit.push((
+
+    if expandable.is_empty() && not_expandable.is_empty() {
+        not_expandable.push((
             name.clone(),
             "it is scaled to 0, so that none of its volumes is in use".to_owned(),
         ));
     }
-    if let Some((first, _)) = unfit.first() {
+    if let Some((first, _)) = not_expandable.first() {
         let summary = format!("PVC {first} cannot be expanded now, so none is expanded");
-        let because = unfit.iter().map(|(name, why)| format!("{name}: {why}"));
-        let refusal = Refusal::new(&CLAIM_UNFIT, summary).because(because);
-        return Ok(Expansion::Refuse(
-            refusal.plugin(&format!("pvc list {name}")),
+        let because = not_expandable
+            .iter()
+            .map(|(name, why)| format!("{name}: {why}"));
+        let refusal = Refusal::new(&CLAIM_NOT_EXPANDABLE, summary).with_evidence(because);
+        return Ok(ExpansionDecision::Refuse(
+            refusal.suggest_plugin(&format!("pvc list {name}")),
         ));
     }
-    let larger: Vec<_> = all
+
+    let larger: Vec<_> = expandable
         .iter()
-        .filter(|(_, _, now)| now.bytes > size.bytes)
+        .filter(|(_, _, current_size)| current_size.bytes > size.bytes)
         .collect();
-    if let Some((_, first, now)) = larger.first() {
+    if let Some((_, first, current_size)) = larger.first() {
         let summary = format!(
             "{size} is less than {} requests now: a volume cannot shrink",
             first.name
         );
-        let because = larger
-            .iter()
-            .map(|(_, volume, now)| format!("requests.storage of {}: {now}", volume.name));
-        let refusal = Refusal::new(&NEVER_SHRINKS, summary).because(because);
-        return Ok(Expansion::Refuse(
-            refusal.plugin(&format!("pvc expand {name} --size {now}")),
-        ));
+        let because = larger.iter().map(|(_, volume, current_size)| {
+            format!("requests.storage of {}: {current_size}", volume.name)
+        });
+        let refusal = Refusal::new(&NEVER_SHRINKS, summary).with_evidence(because);
+        return Ok(ExpansionDecision::Refuse(refusal.suggest_plugin(&format!(
+            "pvc expand {name} --size {current_size}"
+        ))));
     }
-    let grow: Vec<Growth> = all
+
+    let expansions: Vec<ClaimExpansion> = expandable
         .iter()
-        .filter(|(_, volume, now)| now.bytes < size.bytes || !has(volume, size))
-        .map(|(ordinal, volume, now)| Growth {
+        .filter(|(_, volume, current_size)| {
+            current_size.bytes < size.bytes || !has_reached_size(volume, size)
+        })
+        .map(|(ordinal, volume, current_size)| ClaimExpansion {
             ordinal: *ordinal,
             volume: (*volume).clone(),
-            asked: now.bytes == size.bytes,
+            is_already_requested: current_size.bytes == size.bytes,
         })
         .collect();
-    if grow.is_empty() {
-        return Ok(Expansion::Nothing);
+    if expansions.is_empty() {
+        return Ok(ExpansionDecision::NothingToDo);
     }
-    Ok(match cannot(&grow, classes)? {
-        Some(refusal) => Expansion::Refuse(refusal),
-        None => Expansion::Go(grow),
+
+    Ok(match storage_class_refusal(&expansions, classes)? {
+        Some(refusal) => ExpansionDecision::Refuse(refusal),
+        None => ExpansionDecision::Expand(expansions),
     })
 }
 
-/// The StatefulSet has no claim template for the data. A PVC that its pod template names is managed by the user.
-fn not_of_the_set(seen: &Snapshot, size: &Quantity) -> Refusal {
-    let name = &seen.target.name;
-    let Some(claim) = named_data_claim(seen) else {
+/// The refusal for a StatefulSet without a claim template for the data. A PVC that its pod template
+/// names is managed by the user.
+fn no_claim_template_refusal(snapshot: &Snapshot, size: &Quantity) -> Refusal {
+    let name = &snapshot.target.name;
+    let Some(claim) = named_data_claim(snapshot) else {
         let summary = format!("the data of {name} is not on a PVC: there is nothing to expand");
         return Refusal::new(&rules::NO_CLAIM, summary);
     };
+
     let summary = format!(
         "the StatefulSet {name} has no volumeClaimTemplates: its pods mount the PVC {claim}, which you expand yourself"
     );
-    let larger =
+    let patch =
         format!("{{\"spec\":{{\"resources\":{{\"requests\":{{\"storage\":\"{size}\"}}}}}}}}");
-    Refusal::new(&CLAIM_UNFIT, summary)
-        .kubectl(&format!("patch pvc {claim} --type=merge -p {larger}"))
+    Refusal::new(&CLAIM_NOT_EXPANDABLE, summary)
+        .suggest_kubectl(&format!("patch pvc {claim} --type=merge -p {patch}"))
 }
 
-/// Another owner that sets the size.
-fn of_the_set(seen: &Snapshot, size: &Quantity) -> Option<Refusal> {
-    let set = &seen.objects.stateful_set;
+/// Refuses if the StatefulSet is being deleted, or if its owner sets the size.
+fn stateful_set_refusal(snapshot: &Snapshot, size: &Quantity) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
     let name = &set.name;
-    if set.deletion.is_some() {
+    if set.deletion_timestamp.is_some() {
         return Some(Refusal::new(
-            &rules::GOING,
+            &rules::SET_BEING_DELETED,
             format!("the StatefulSet {name} is being deleted"),
         ));
     }
-    refusals::expansion(seen, size)
+
+    refusals::volume_expansion_refusal(snapshot, size)
 }
 
-fn obstacle(volume: &Volume) -> Option<String> {
-    if let Some(at) = volume.deletion {
+fn expansion_obstacle(volume: &PvcDetails) -> Option<String> {
+    if let Some(at) = volume.deletion_timestamp {
         return Some(format!(
             "it is being deleted (metadata.deletionTimestamp: {at})"
         ));
     }
+
     if volume.phase != "Bound" {
         return Some(format!("it has no volume (status.phase: {})", volume.phase));
     }
-    if let Some(status) = volume.cannot_grow() {
+
+    if let Some(status) = volume.infeasible_resize_status() {
         return Some(format!(
             "an earlier expansion failed (status.allocatedResourceStatuses: {status})"
         ));
     }
+
     volume
-        .class
+        .storage_class
         .is_none()
         .then(|| "it has no storage class, so it cannot be expanded".to_owned())
 }
 
-fn requested(volume: &Volume) -> Result<Quantity, Why> {
-    let text = volume.requested.as_deref().unwrap_or_default();
+fn requested_size(volume: &PvcDetails) -> Result<Quantity, Why> {
+    let text = volume.requested_size.as_deref().unwrap_or_default();
     text.parse().map_err(|why| {
         Why::Failed(format!(
             "the requested size of {} cannot be read: {why}",
@@ -184,48 +203,57 @@ fn requested(volume: &Volume) -> Result<Quantity, Why> {
 
 /// Whether Kubernetes reports that the volume and its file system have this size.
 #[must_use]
-pub fn has(volume: &Volume, size: &Quantity) -> bool {
+pub fn has_reached_size(volume: &PvcDetails, size: &Quantity) -> bool {
     let capacity = volume
         .capacity
         .as_deref()
         .and_then(|text| text.parse::<Quantity>().ok());
-    !volume.grows() && capacity.is_some_and(|capacity| capacity.bytes >= size.bytes)
+    !volume.is_expanding() && capacity.is_some_and(|capacity| capacity.bytes >= size.bytes)
 }
 
-/// A storage class that does not allow expansion.
-fn cannot(
-    grow: &[Growth],
+/// Refuses if the StorageClass of a PVC is missing or does not allow expansion.
+fn storage_class_refusal(
+    expansions: &[ClaimExpansion],
     classes: &[(&str, Fact<Option<StorageClass>>)],
 ) -> Result<Option<Refusal>, Why> {
-    for growth in grow {
-        let class = growth.volume.class.as_deref().unwrap_or_default();
+    for expansion in expansions {
+        let class = expansion
+            .volume
+            .storage_class
+            .as_deref()
+            .unwrap_or_default();
         let found = classes
             .iter()
             .find(|(name, _)| *name == class)
             .map_or(&Fact::Unknown(Why::NotAsked), |(_, found)| found)
             .clone();
+
         let because = match found.known().map_err(Clone::clone)? {
-            Some(class) if class.expands => continue,
+            Some(class) if class.allows_expansion => continue,
             Some(_) => format!("allowVolumeExpansion of StorageClass {class}: not true"),
             None => format!("StorageClass {class}: not found"),
         };
+
         let summary = format!(
             "the storage class {class} of {} does not allow expansion",
-            growth.volume.name
+            expansion.volume.name
         );
-        let refusal = Refusal::new(&CLASS_EXPANDS_NOT, summary).because([because]);
+        let refusal = Refusal::new(&CLASS_NOT_EXPANDABLE, summary).with_evidence([because]);
         return Ok(Some(
-            refusal.kubectl(&format!("get storageclass {class} -o yaml")),
+            refusal.suggest_kubectl(&format!("get storageclass {class} -o yaml")),
         ));
     }
     Ok(None)
 }
 
-/// The smallest part of a volume that its file system reports as its size, in percent: it needs the rest for itself.
-const SHOWN: u128 = 85;
+/// The minimum share of a volume, in percent, that its file system reports as its size. The rest is
+/// file system overhead.
+const MIN_VISIBLE_SIZE_PERCENT: u128 = 85;
 
-/// Whether a file system of `total` bytes has been expanded to `size`. `before`: its earlier size.
+/// Whether a file system of `total` bytes has been expanded to `size`. `before` is its earlier
+/// size.
 #[must_use]
-pub fn is_shown(total: u64, before: Option<u64>, size: &Quantity) -> bool {
-    before.is_some_and(|before| total > before) || u128::from(total) >= size.bytes / 100 * SHOWN
+pub fn has_file_system_grown(total: u64, before: Option<u64>, size: &Quantity) -> bool {
+    before.is_some_and(|before| total > before)
+        || u128::from(total) >= size.bytes / 100 * MIN_VISIBLE_SIZE_PERCENT
 }

@@ -9,50 +9,52 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::{Member, Snapshot};
-use crate::model::volumes::{Holds, Mounts, Volume};
+use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
-use super::belongs::{Belongs, By, belongs};
-use super::prune::{Fate, Leftover, Survivors, apart, fate, leftovers, survivors};
-use super::{data_template, data_volume};
+use super::ownership::{ClaimOwnership, OwnershipEvidence, find_claim_ownership};
+use super::prune::{
+    LeftoverDecision, LeftoverVolumes, SurvivingData, decide_leftover, find_isolated_leftover,
+    find_leftovers, surviving_data,
+};
+use super::{data_claim_template, data_volume_name};
 
-/// What was read of one namespace.
+/// Everything that was read about the PVCs of one namespace.
 pub struct NamespaceVolumes<'a> {
     pub namespace: &'a str,
     pub clusters: &'a [Snapshot],
     /// The files of left-over volumes that were read, by the name of their former pod.
     pub inspected: &'a BTreeMap<String, Fact<Disk>>,
-    pub volumes: &'a [Volume],
-    pub mounts: &'a Fact<Mounts>,
+    pub volumes: &'a [PvcDetails],
+    pub mounts: &'a Fact<PodsByPvc>,
     /// The names of all StatefulSets.
-    pub sets: &'a Fact<BTreeSet<String>>,
+    pub stateful_set_names: &'a Fact<BTreeSet<String>>,
     /// Reclaim policies by `PersistentVolume`.
-    pub reclaim: &'a Fact<BTreeMap<String, String>>,
+    pub reclaim_policies: &'a Fact<BTreeMap<String, String>>,
 }
 
-/// One PVC.
+/// One PVC in the output of `pvc list`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct ClaimEntry {
     pub namespace: String,
-    pub volume: Volume,
-    pub belongs: Belongs,
+    pub volume: PvcDetails,
+    pub ownership: ClaimOwnership,
     pub mounted_by: Fact<BTreeSet<String>>,
-    /// Bytes.
-    pub used: Fact<u64>,
-    pub stands: Stands,
-    pub reclaim: Fact<String>,
+    pub used_bytes: Fact<u64>,
+    pub position: VolumePosition,
+    pub reclaim_policy: Fact<String>,
     pub verdict: VolumeVerdict,
 }
 
 /// The position of the data on a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stands {
+pub enum VolumePosition {
     Galera {
         uuid: Uuid,
         seqno: u64,
     },
     Gtid(String),
     Empty,
-    /// It has no data directory, but configuration or logs.
+    /// The volume holds configuration or logs, but no data directory.
     NoData,
     Unknown(Why),
 }
@@ -60,82 +62,96 @@ pub enum Stands {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VolumeVerdict {
     InUse,
-    /// It belongs to a member whose pod does not exist now.
-    Wanted,
-    /// Left over, and `pvc prune` would delete it if a second check agrees.
-    MayGo(String),
+    /// The PVC belongs to a member whose pod does not exist now.
+    Needed,
+    /// The PVC is left over, and `pvc prune` would delete it if a second check agrees.
+    Prunable(String),
     Keep(String),
-    /// It is being deleted. How its data can be kept, if that is still possible.
-    Going(Option<String>),
+    /// The PVC is being deleted. The text says how to keep its data, if that is still possible.
+    Terminating(Option<String>),
 }
 
-/// The PVCs of all clusters, also of those that no longer exist, by their names and labels.
+/// Lists the PVCs of all clusters, or only of `only_cluster`. PVCs of deleted clusters are
+/// recognised by their names and labels.
 #[must_use]
-pub fn entries(seen: &NamespaceVolumes<'_>, only: Option<&str>) -> Vec<Entry> {
-    let sets: Vec<&StatefulSet> = seen
+pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) -> Vec<ClaimEntry> {
+    let sets: Vec<&StatefulSet> = observed
         .clusters
         .iter()
         .map(|cluster| &cluster.objects.stateful_set)
         .collect();
-    let all = seen.sets.known().ok();
-    let judged: BTreeMap<&str, LeftoverAssessment> = seen
+    let all_set_names = observed.stateful_set_names.known().ok();
+    let assessments: BTreeMap<&str, LeftoverAssessment> = observed
         .clusters
         .iter()
         .map(|cluster| {
             (
                 cluster.target.name.as_str(),
-                LeftoverAssessment::of(cluster, seen),
+                LeftoverAssessment::new(cluster, observed),
             )
         })
         .collect();
-    let entry = |volume: &Volume| {
-        let belongs = belongs(volume, &sets, all)
-            .filter(|found| only.is_none_or(|only| only == found.set))?;
-        let cluster = seen
+
+    let to_entry = |volume: &PvcDetails| {
+        let ownership = find_claim_ownership(volume, &sets, all_set_names).filter(|found| {
+            only_cluster.is_none_or(|only_cluster| only_cluster == found.stateful_set)
+        })?;
+        let cluster = observed
             .clusters
             .iter()
-            .find(|cluster| cluster.target.name == belongs.set);
-        Some(of(volume, belongs, cluster, seen, &judged))
+            .find(|cluster| cluster.target.name == ownership.stateful_set);
+        Some(build_claim_entry(
+            volume,
+            ownership,
+            cluster,
+            observed,
+            &assessments,
+        ))
     };
-    let mut entries: Vec<Entry> = seen.volumes.iter().filter_map(entry).collect();
+
+    let mut entries: Vec<ClaimEntry> = observed.volumes.iter().filter_map(to_entry).collect();
     entries.sort_by(|a, b| {
-        let place = |entry: &Entry| {
+        let sort_key = |entry: &ClaimEntry| {
             (
-                entry.belongs.set.clone(),
-                entry.belongs.ordinal,
+                entry.ownership.stateful_set.clone(),
+                entry.ownership.ordinal,
                 entry.volume.name.clone(),
             )
         };
-        place(a).cmp(&place(b))
+        sort_key(a).cmp(&sort_key(b))
     });
     entries
 }
 
 /// The left-over volumes of a cluster, compared with its members.
 struct LeftoverAssessment {
-    survivors: Result<Survivors, Vec<String>>,
-    leftovers: Vec<Leftover>,
+    survivors: Result<SurvivingData, Vec<String>>,
+    leftovers: Vec<LeftoverVolumes>,
 }
 
 impl LeftoverAssessment {
-    fn of(cluster: &Snapshot, seen: &NamespaceVolumes<'_>) -> Self {
-        let mut leftovers = leftovers(cluster, seen.volumes, seen.mounts);
-        for left in &mut leftovers {
-            if let Some(files) = seen.inspected.get(&left.pod) {
-                left.files = files.clone();
+    fn new(cluster: &Snapshot, observed: &NamespaceVolumes<'_>) -> Self {
+        let mut leftovers = find_leftovers(cluster, observed.volumes, observed.mounts);
+        for leftover in &mut leftovers {
+            if let Some(files) = observed.inspected.get(&leftover.pod) {
+                leftover.files = files.clone();
             }
         }
+
         Self {
-            survivors: survivors(cluster),
+            survivors: surviving_data(cluster),
             leftovers,
         }
     }
 
-    fn verdict(&self, volume: &Volume) -> VolumeVerdict {
-        let of = |left: &&Leftover| left.claims.iter().any(|claim| claim.uid == volume.uid);
-        let Some(left) = self.leftovers.iter().find(of) else {
-            return VolumeVerdict::Wanted;
+    fn verdict(&self, volume: &PvcDetails) -> VolumeVerdict {
+        let has_volume = |leftover: &&LeftoverVolumes| {
+            leftover.claims.iter().any(|claim| claim.uid == volume.uid)
         };
+        let Some(leftover) = self.leftovers.iter().find(has_volume) else {
+            return VolumeVerdict::Needed;
+        };
+
         let members = match &self.survivors {
             Ok(members) => members,
             Err(why) => {
@@ -145,109 +161,136 @@ impl LeftoverAssessment {
                 ));
             }
         };
-        match fate(left, apart(&self.leftovers, members), members, &[]) {
-            _ if left.files == Fact::Unknown(Why::NotAsked) && left.is_unused() => {
+
+        match decide_leftover(
+            leftover,
+            find_isolated_leftover(&self.leftovers, members),
+            members,
+            &[],
+        ) {
+            _ if leftover.files == Fact::Unknown(Why::NotAsked) && leftover.is_unused() => {
                 VolumeVerdict::Keep("its data was not read; --inspect reads it".to_owned())
             }
-            Fate::Goes { because, .. } => VolumeVerdict::MayGo(because),
-            Fate::Stays { because, .. } => VolumeVerdict::Keep(because),
+            LeftoverDecision::Delete { reason, .. } => VolumeVerdict::Prunable(reason),
+            LeftoverDecision::Keep { reason, .. } => VolumeVerdict::Keep(reason),
         }
     }
 }
 
-fn of(
-    volume: &Volume,
-    belongs: Belongs,
+fn build_claim_entry(
+    volume: &PvcDetails,
+    ownership: ClaimOwnership,
     cluster: Option<&Snapshot>,
-    seen: &NamespaceVolumes<'_>,
-    judged: &BTreeMap<&str, LeftoverAssessment>,
-) -> Entry {
-    let mounted_by = seen
+    observed: &NamespaceVolumes<'_>,
+    assessments: &BTreeMap<&str, LeftoverAssessment>,
+) -> ClaimEntry {
+    let mounted_by = observed
         .mounts
         .clone()
         .map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
-    let member = cluster.and_then(|cluster| cluster.members.get(&belongs.ordinal));
+    let member = cluster.and_then(|cluster| cluster.members.get(&ownership.ordinal));
     let replicas = cluster.map_or(0, |cluster| cluster.objects.stateful_set.replicas);
-    let wanted = cluster.is_some_and(|cluster| cluster.objects.stateful_set.wants(belongs.ordinal));
-    let holds_data = match (&belongs.by, cluster.and_then(data_template)) {
-        (By::Template(template), Some(data)) => template == data,
-        // If a server reported its data directory, that is on none of them.
-        (By::Template(_), None) => cluster.is_none_or(|cluster| {
+    let is_desired = cluster.is_some_and(|cluster| {
+        cluster
+            .objects
+            .stateful_set
+            .includes_ordinal(ownership.ordinal)
+    });
+
+    let holds_data = match (&ownership.evidence, cluster.and_then(data_claim_template)) {
+        (OwnershipEvidence::ClaimTemplate(template), Some(data)) => template == data,
+        // If a server reported its data directory, it is not on any claim template.
+        (OwnershipEvidence::ClaimTemplate(_), None) => cluster.is_none_or(|cluster| {
             cluster
                 .members
                 .values()
                 .all(|member| member.files.known().is_err())
         }),
-        (By::PodTemplate(volume), _) => cluster.and_then(data_volume) == Some(volume.as_str()),
+        (OwnershipEvidence::PodTemplate(volume), _) => {
+            cluster.and_then(data_volume_name) == Some(volume.as_str())
+        }
         _ => true,
     };
+
     let is_mounted = mounted_by.known().map_or_else(
         |_| {
             member
                 .and_then(|member| member.pod.as_ref())
-                .is_some_and(|pod| pod.claims.contains(&volume.name))
+                .is_some_and(|pod| pod.claim_names.contains(&volume.name))
         },
         |pods| !pods.is_empty(),
     );
-    let verdict = match (&belongs.by, judged.get(belongs.set.as_str())) {
-        _ if volume.deletion.is_some() => VolumeVerdict::Going(rescue(volume, seen.reclaim)),
-        (By::PodTemplate(_), _) if replicas == 0 => VolumeVerdict::Keep(format!(
+
+    let verdict = match (
+        &ownership.evidence,
+        assessments.get(ownership.stateful_set.as_str()),
+    ) {
+        _ if volume.deletion_timestamp.is_some() => {
+            VolumeVerdict::Terminating(retention_advice(volume, observed.reclaim_policies))
+        }
+        (OwnershipEvidence::PodTemplate(_), _) if replicas == 0 => VolumeVerdict::Keep(format!(
             "{} mounts it when it is scaled up again: its data may exist nowhere else",
-            belongs.set
+            ownership.stateful_set
         )),
-        (By::Template(_) | By::PodTemplate(_), _) if wanted => {
+        (OwnershipEvidence::ClaimTemplate(_) | OwnershipEvidence::PodTemplate(_), _)
+            if is_desired =>
+        {
             if is_mounted {
                 VolumeVerdict::InUse
             } else {
-                VolumeVerdict::Wanted
+                VolumeVerdict::Needed
             }
         }
-        (By::Template(_), Some(judged)) => judged.verdict(volume),
+        (OwnershipEvidence::ClaimTemplate(_), Some(assessment)) => assessment.verdict(volume),
         _ if is_mounted => VolumeVerdict::InUse,
-        (By::Label(label), _) => VolumeVerdict::Keep(format!(
+        (OwnershipEvidence::Label(label), _) => VolumeVerdict::Keep(format!(
             "no StatefulSet uses it now, so there is no member to compare it with ({label})"
         )),
         _ => VolumeVerdict::Keep(format!(
             "only its name suggests a former StatefulSet {}; it may belong to another application",
-            belongs.set
+            ownership.stateful_set
         )),
     };
-    let reclaim = volume.reclaim_policy(seen.reclaim);
-    let files = seen
+
+    let reclaim_policy = volume.reclaim_policy(observed.reclaim_policies);
+    let files = observed
         .inspected
-        .get(&belongs.ordinal.pod(&belongs.set))
+        .get(&ownership.ordinal.pod_name(&ownership.stateful_set))
         .or(member.map(|member| &member.files));
-    let used = match files {
+    let used_bytes = match files {
         _ if !holds_data => Fact::Unknown(Why::Failed(
             "it does not contain the data directory".to_owned(),
         )),
         Some(files) => match files.known() {
-            Ok(files) => used(files, volume).into(),
+            Ok(files) => measure_used_bytes(files, volume).into(),
             Err(why) => Fact::Unknown(why.clone()),
         },
         None => Fact::Unknown(Why::NotAsked),
     };
-    let stands = match &belongs.by {
-        _ if !holds_data => Stands::NoData,
-        By::PodTemplate(_) if replicas > 1 => Stands::Unknown(Why::Failed(format!(
-            "{replicas} pods have their data on it"
-        ))),
-        _ => stands(member, files),
+
+    let position = match &ownership.evidence {
+        _ if !holds_data => VolumePosition::NoData,
+        OwnershipEvidence::PodTemplate(_) if replicas > 1 => VolumePosition::Unknown(Why::Failed(
+            format!("{replicas} pods have their data on it"),
+        )),
+        _ => data_position(member, files),
     };
-    Entry {
-        namespace: seen.namespace.to_owned(),
+
+    ClaimEntry {
+        namespace: observed.namespace.to_owned(),
         volume: volume.clone(),
-        belongs,
+        ownership,
         mounted_by,
-        used,
-        stands,
-        reclaim,
+        used_bytes,
+        position,
+        reclaim_policy,
         verdict,
     }
 }
 
-/// A volume may be a folder of a larger file system (local-path, `hostPath`, NFS), whose size is not that of the volume.
-fn used(files: &Disk, volume: &Volume) -> Result<u64, Why> {
+/// The used bytes of a volume. A volume may be a folder of a larger file system (local-path,
+/// `hostPath`, NFS): then the size of the data directory is used instead.
+fn measure_used_bytes(files: &Disk, volume: &PvcDetails) -> Result<u64, Why> {
     let capacity = volume
         .capacity
         .as_ref()
@@ -255,52 +298,63 @@ fn used(files: &Disk, volume: &Volume) -> Result<u64, Why> {
     if capacity.is_none_or(|capacity| u128::from(files.space.total) <= capacity.bytes * 11 / 10) {
         return Ok(files.space.used);
     }
+
     let unknown = || {
         Why::Failed("the volume is a folder of a larger file system, and its data directory was not measured in time".to_owned())
     };
     files.data_bytes.ok_or_else(unknown)
 }
 
-/// A PVC that is marked for deletion cannot be kept. Its volume stays if it is retained.
-fn rescue(volume: &Volume, reclaim: &Fact<BTreeMap<String, String>>) -> Option<String> {
-    let name = volume.volume.as_ref()?;
-    let policy = reclaim
+/// Explains how to save the data of a PVC that is being deleted. The PVC cannot be kept, but its
+/// volume stays if its reclaim policy is changed to `Retain`.
+fn retention_advice(
+    volume: &PvcDetails,
+    reclaim_policies: &Fact<BTreeMap<String, String>>,
+) -> Option<String> {
+    let name = volume.volume_name.as_ref()?;
+    let policy = reclaim_policies
         .known()
         .ok()?
         .get(name)
         .filter(|policy| *policy == "Delete")?;
+
     let retain = r#"'{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#;
     Some(format!(
         "its data is deleted with it (reclaim policy {policy}). To keep the data, run `kubectl patch pv {name} -p {retain}` now"
     ))
 }
 
-/// By the server or, if it does not run, by its files.
-fn stands(member: Option<&Member>, files: Option<&Fact<Disk>>) -> Stands {
+/// The position of a volume's data, as reported by its server or, if that does not run, by its
+/// files.
+fn data_position(member: Option<&Member>, files: Option<&Fact<Disk>>) -> VolumePosition {
     let Some(files) = files else {
-        return Stands::Unknown(Why::NotAsked);
+        return VolumePosition::Unknown(Why::NotAsked);
     };
+
     if let Some(Ok(server)) = member.map(|member| member.server.known()) {
         return match server
             .galera
             .as_ref()
             .map(|galera| (&galera.status, galera.status.last_committed))
         {
-            Some((status, Some(seqno))) => Stands::Galera {
+            Some((status, Some(seqno))) => VolumePosition::Galera {
                 uuid: status.local_state_uuid,
                 seqno,
             },
-            Some((_, None)) => Stands::Unknown(Why::Failed(
+            Some((_, None)) => VolumePosition::Unknown(Why::Failed(
                 "the server does not report its last commit".to_owned(),
             )),
-            None => Stands::Gtid(server.gtid.current_pos.to_string()),
+            None => VolumePosition::Gtid(server.gtid.current_pos.to_string()),
         };
     }
-    match files.known().map(Holds::at_rest) {
-        Ok(Holds::Nothing) => Stands::Empty,
-        Ok(Holds::At { uuid, seqno, .. }) => Stands::Galera { uuid, seqno },
-        Ok(logged @ Holds::Logged(_)) => Stands::Gtid(logged.to_string()),
-        Ok(Holds::Unknown(why)) => Stands::Unknown(Why::Failed(why)),
-        Err(why) => Stands::Unknown(why.clone()),
+
+    match files.known().map(StoredData::from_stopped_server) {
+        Ok(StoredData::Empty) => VolumePosition::Empty,
+        Ok(StoredData::GaleraShutdown { uuid, seqno, .. }) => {
+            VolumePosition::Galera { uuid, seqno }
+        }
+        Ok(logged @ StoredData::BinlogShutdown(_)) => VolumePosition::Gtid(logged.to_string()),
+        Ok(StoredData::Unknown(why)) => VolumePosition::Unknown(Why::Failed(why)),
+        Err(why) => VolumePosition::Unknown(why.clone()),
     }
 }

@@ -6,41 +6,41 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::finding::Severity;
-use crate::decide::operation::gates::together_or_arbitrated;
+use crate::decide::operation::checks::gates::verify_component_allowing_arbitrator;
 use crate::decide::operation::manager::refusals;
-use crate::decide::operation::plan::{Loss, Refusal};
-use crate::decide::operation::stopped::Stopped;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{LossToken, Refusal};
 use crate::decide::rules::operations as rules;
-use crate::decide::rules::volumes::{NOT_AS_WANTED, SURVIVORS_UNWELL};
-use crate::decide::settled::settled;
-use crate::decide::verdict::verdict;
-use crate::model::custody::Custody;
+use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, MEMBERS_UNHEALTHY};
+use crate::decide::stability::compare_checks;
+use crate::decide::verdict::compute_verdict;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
+use crate::model::other_controllers::OtherControllers;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
-use crate::model::volumes::{Holds, Mounts, Volume};
+use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
-use super::data_template;
+use super::data_claim_template;
 use super::logs::BinlogHistory;
 
 /// The volumes of an ordinal that the StatefulSet no longer has.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Leftover {
+pub struct LeftoverVolumes {
     pub ordinal: Ordinal,
-    /// The name of its former pod.
+    /// The name of the pod that used these volumes.
     pub pod: String,
-    /// The one with the data first, if it exists.
-    pub claims: Vec<Volume>,
-    /// Pods that use any of them.
+    /// The PVCs of the ordinal. The data PVC comes first, if it exists.
+    pub claims: Vec<PvcDetails>,
+    /// The pods that use any of these PVCs.
     pub used_by: Fact<BTreeSet<String>>,
-    /// Of the data directory, read while no server used it.
+    /// The files of the data directory, read while no server used it.
     pub files: Fact<Disk>,
 }
 
-impl Leftover {
-    /// Whether it is known that no pod uses it: only then is it read.
+impl LeftoverVolumes {
+    /// Whether it is known that no pod uses these volumes. Only then are they read.
     #[must_use]
     pub fn is_unused(&self) -> bool {
         self.used_by.known().is_ok_and(BTreeSet::is_empty)
@@ -50,49 +50,68 @@ impl Leftover {
 /// The data that every remaining member has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum Survivors {
+pub enum SurvivingData {
     /// Every write set of `state_uuid` up to `committed`.
     Galera { state_uuid: Uuid, committed: u64 },
-    /// What they have replicated.
+    /// The transactions that the members have replicated.
     Replication { logs: BinlogHistory },
-    /// The files of a stopped server cannot be compared with it, and why.
-    Other(String),
+    /// The files of a stopped server cannot be compared with the members' data, for this reason.
+    #[serde(rename = "other")]
+    NotComparable(String),
 }
 
-/// What becomes of a left-over volume.
+/// Whether a left-over volume is deleted or kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It is deleted. `loss`: what was accepted for that, if necessary.
-    Goes { because: String, loss: Option<Loss> },
-    /// It stays. `loss`: what would have to be accepted to delete it; none: it cannot be deleted now.
-    Stays { because: String, loss: Option<Loss> },
+pub enum LeftoverDecision {
+    /// The volume is deleted. `loss` is the data loss that was accepted for that, if any.
+    Delete {
+        reason: String,
+        loss: Option<LossToken>,
+    },
+    /// The volume is kept. `loss` would have to be accepted to delete it; with `None`, it cannot be
+    /// deleted now.
+    Keep {
+        reason: String,
+        loss: Option<LossToken>,
+    },
 }
 
-/// The left-over volumes of the StatefulSet, by ordinal, without PVCs that are already being deleted.
+/// The left-over volumes of the StatefulSet, by ordinal, without PVCs that are already being
+/// deleted.
 #[must_use]
-pub fn leftovers(seen: &Snapshot, volumes: &[Volume], mounts: &Fact<Mounts>) -> Vec<Leftover> {
-    let set = &seen.objects.stateful_set;
-    let data = data_template(seen).map(|template| format!("{template}-"));
-    let mut found: BTreeMap<Ordinal, Vec<Volume>> = BTreeMap::new();
-    for volume in volumes.iter().filter(|volume| volume.deletion.is_none()) {
+pub fn find_leftovers(
+    snapshot: &Snapshot,
+    volumes: &[PvcDetails],
+    mounts: &Fact<PodsByPvc>,
+) -> Vec<LeftoverVolumes> {
+    let set = &snapshot.objects.stateful_set;
+    let data_prefix = data_claim_template(snapshot).map(|template| format!("{template}-"));
+
+    let mut found: BTreeMap<Ordinal, Vec<PvcDetails>> = BTreeMap::new();
+    for volume in volumes
+        .iter()
+        .filter(|volume| volume.deletion_timestamp.is_none())
+    {
         if let Some(ordinal) = set
             .ordinal_of_claim(&volume.name)
-            .filter(|ordinal| !set.wants(*ordinal))
+            .filter(|ordinal| !set.includes_ordinal(*ordinal))
             && set
-                .server_claims_of(ordinal)
+                .server_claim_names(ordinal)
                 .any(|name| name == volume.name)
         {
             found.entry(ordinal).or_default().push(volume.clone());
         }
     }
-    let leftover = |(ordinal, mut claims): (Ordinal, Vec<Volume>)| {
+
+    let to_leftover = |(ordinal, mut claims): (Ordinal, Vec<PvcDetails>)| {
         claims.sort_by_key(|claim| {
-            !data
+            !data_prefix
                 .as_ref()
-                .is_some_and(|data| claim.name.starts_with(data))
+                .is_some_and(|data_prefix| claim.name.starts_with(data_prefix))
         });
-        let member = seen.members.get(&ordinal);
-        let own = member
+
+        let member = snapshot.members.get(&ordinal);
+        let own_pod = member
             .and_then(|member| member.pod.as_ref())
             .map(|pod| pod.name.clone());
         let used_by = mounts.clone().map(|mounts| {
@@ -101,51 +120,63 @@ pub fn leftovers(seen: &Snapshot, volumes: &[Volume], mounts: &Fact<Mounts>) -> 
                 .filter_map(|claim| mounts.get(&claim.name))
                 .flatten()
                 .cloned();
-            others.chain(own).collect()
+            others.chain(own_pod).collect()
         });
-        Leftover {
+
+        LeftoverVolumes {
             ordinal,
-            pod: seen.pod_name(ordinal),
+            pod: snapshot.pod_name(ordinal),
             claims,
             used_by,
             files: Fact::Unknown(Why::NotAsked),
         }
     };
-    found.into_iter().map(leftover).collect()
+    found.into_iter().map(to_leftover).collect()
 }
 
-/// Reasons in the StatefulSet itself, whatever the servers report.
+/// Refuses pruning because of the state of the StatefulSet itself, whatever the servers report.
 ///
 /// # Errors
-/// The settings of mariadb-operator are unknown.
-pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Option<Refusal>, Why> {
-    let set = &seen.objects.stateful_set;
+/// If the settings of mariadb-operator are unknown.
+pub fn stateful_set_refusal(
+    snapshot: &Snapshot,
+    stopped: Option<&ClusterStopRecord>,
+) -> Result<Option<Refusal>, Why> {
+    let set = &snapshot.objects.stateful_set;
     let name = &set.name;
-    if set.deletion.is_some() {
+    if set.deletion_timestamp.is_some() {
         return Ok(Some(Refusal::new(
-            &rules::GOING,
+            &rules::SET_BEING_DELETED,
             format!("the StatefulSet {name} is being deleted"),
         )));
     }
-    let refused =
-        |summary: String, because: String| Refusal::new(&NOT_AS_WANTED, summary).because([because]);
+
+    let new_refusal = |summary: String, because: String| {
+        Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([because])
+    };
     if let Some(stopped) = stopped {
         let summary =
             format!("{name} was stopped, so its volumes may have the only copy of its data");
-        let refusal = refused(
+        let refusal = new_refusal(
             summary,
-            format!("record of the stop: {} by {}", stopped.at, stopped.by),
+            format!(
+                "record of the stop: {} by {}",
+                stopped.stopped_at, stopped.stopped_by
+            ),
         );
-        return Ok(Some(refusal.plugin(&format!("start {name}"))));
+        return Ok(Some(refusal.suggest_plugin(&format!("start {name}"))));
     }
+
     if set.replicas == 0 {
         let summary = format!(
             "{name} is scaled to 0: no member runs that could have the data of its volumes"
         );
         return Ok(Some(
-            refused(summary, "spec.replicas: 0".to_owned()).plugin(&format!("status {name}")),
+            new_refusal(summary, "spec.replicas: 0".to_owned())
+                .suggest_plugin(&format!("status {name}")),
         ));
     }
+
     if set.observed_generation < set.generation {
         let summary = format!("Kubernetes has not processed the last change of {name} yet");
         let because = format!(
@@ -153,176 +184,201 @@ pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Option<R
             set.observed_generation, set.generation
         );
         return Ok(Some(
-            refused(summary, because).plugin(&format!("pvc prune {name}")),
+            new_refusal(summary, because).suggest_plugin(&format!("pvc prune {name}")),
         ));
     }
-    refusals::pruning(seen)
+
+    refusals::volume_prune_refusal(snapshot)
 }
 
 /// The refusal if an autoscaler may add members.
 #[must_use]
-pub fn autoscaled(name: &str, custody: &Custody) -> Option<Refusal> {
-    let scalers = custody.horizontal.known().into_iter().flatten();
+pub fn autoscaler_refusal(name: &str, custody: &OtherControllers) -> Option<Refusal> {
+    let scalers = custody.horizontal_autoscalers.known().into_iter().flatten();
     let scalers: Vec<_> = scalers.collect();
     let first = scalers.first()?;
+
     let summary = format!(
         "{} may add members to {name} at any moment, which would use the left-over volumes",
-        first.told()
+        first.kind_and_name()
     );
-    let refusal = Refusal::new(&rules::AUTOSCALED, summary).because(
+    let refusal = Refusal::new(&rules::AUTOSCALED, summary).with_evidence(
         scalers
             .iter()
-            .map(|scaler| format!("target of {}: StatefulSet {name}", scaler.told())),
+            .map(|scaler| format!("target of {}: StatefulSet {name}", scaler.kind_and_name())),
     );
-    Some(
-        scalers
-            .iter()
-            .fold(refusal, |refusal, scaler| refusal.kubectl(&scaler.pause())),
-    )
+
+    Some(scalers.iter().fold(refusal, |refusal, scaler| {
+        refusal.suggest_kubectl(&scaler.pause_arguments())
+    }))
 }
 
-/// The data that the members have, if all of them are healthy in this check.
+/// The data that all members have, if all of them are healthy in this check.
 ///
 /// # Errors
-/// What is wrong, a sentence each.
-pub fn survivors(seen: &Snapshot) -> Result<Survivors, Vec<String>> {
-    let mut wrong: Vec<String> = seen
-        .expected()
-        .filter_map(|(ordinal, member)| unwell(&seen.pod_name(ordinal), member))
+/// One sentence for each problem of the cluster.
+pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<String>> {
+    let mut problems: Vec<String> = snapshot
+        .expected_members()
+        .filter_map(|(ordinal, member)| member_problem(&snapshot.pod_name(ordinal), member))
         .collect();
+
     // Failed backups do not matter for these volumes.
-    let findings = verdict(seen).findings;
-    let errors = findings
-        .iter()
-        .filter(|finding| finding.rule.severity == Severity::Error && !finding.rule.is_unseen());
-    wrong.extend(
+    let findings = compute_verdict(snapshot).findings;
+    let errors = findings.iter().filter(|finding| {
+        finding.rule.severity == Severity::Error && !finding.rule.is_about_missing_fact()
+    });
+    problems.extend(
         errors
             .filter(|finding| !finding.rule.code.starts_with("MDB6"))
             .map(|finding| format!("{}: {}", finding.rule.code, finding.summary)),
     );
-    match Topology::of(seen) {
-        _ if !wrong.is_empty() => Err(wrong),
+
+    match Topology::from_snapshot(snapshot) {
+        _ if !problems.is_empty() => Err(problems),
         Topology::Unknown { .. } => Err(vec![
             "it is unknown what kind of cluster this is".to_owned(),
         ]),
-        Topology::Galera => of_galera(seen).map_err(|why| vec![why]),
-        Topology::Replication { .. } => Ok(match BinlogHistory::of(seen) {
-            Ok(Ok(logs)) => Survivors::Replication { logs },
-            Ok(Err(why)) => Survivors::Other(why),
-            Err(why) => Survivors::Other(why.to_string()),
+        Topology::Galera => surviving_galera_data(snapshot).map_err(|why| vec![why]),
+        Topology::Replication { .. } => Ok(match BinlogHistory::from_snapshot(snapshot) {
+            Ok(Ok(logs)) => SurvivingData::Replication { logs },
+            Ok(Err(why)) => SurvivingData::NotComparable(why),
+            Err(why) => SurvivingData::NotComparable(why.to_string()),
         }),
-        Topology::Single | Topology::Independent => {
-            Ok(Survivors::Other("they do not replicate".to_owned()))
-        }
+        Topology::Single | Topology::Independent => Ok(SurvivingData::NotComparable(
+            "they do not replicate".to_owned(),
+        )),
     }
 }
 
-fn unwell(name: &str, member: &Member) -> Option<String> {
+fn member_problem(name: &str, member: &Member) -> Option<String> {
     let Some(pod) = &member.pod else {
         return Some(format!("{name} has no pod"));
     };
-    if pod.deletion.is_some() {
+
+    if pod.deletion_timestamp.is_some() {
         return Some(format!("{name} is being deleted"));
     }
+
     if let Err(why) = member.server.known() {
         return Some(format!("the server of {name} does not respond: {why}"));
     }
-    (!pod.ready).then(|| format!("{name} is not Ready"))
+
+    (!pod.is_ready).then(|| format!("{name} is not Ready"))
 }
 
-fn of_galera(seen: &Snapshot) -> Result<Survivors, String> {
-    let members: BTreeSet<Ordinal> = seen.expected().map(|(ordinal, _)| ordinal).collect();
+fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, String> {
+    let members: BTreeSet<Ordinal> = snapshot
+        .expected_members()
+        .map(|(ordinal, _)| ordinal)
+        .collect();
     let status =
         |member: &Member| Some(member.server.known().ok()?.galera.as_ref()?.status.clone());
-    let all: Option<Vec<_>> = seen.expected().map(|(_, member)| status(member)).collect();
-    let all = all
-        .filter(|all| !all.is_empty())
+    let statuses: Option<Vec<_>> = snapshot
+        .expected_members()
+        .map(|(_, member)| status(member))
+        .collect();
+    let statuses = statuses
+        .filter(|statuses| !statuses.is_empty())
         .ok_or("not every member runs with Galera")?;
-    let state_uuid = all[0].cluster_state_uuid;
+
+    let state_uuid = statuses[0].cluster_state_uuid;
     if state_uuid.is_nil()
-        || all
+        || statuses
             .iter()
             .any(|status| status.local_state_uuid != state_uuid)
     {
         return Err("the members do not have the same state UUID".to_owned());
     }
-    together_or_arbitrated(seen, &members, state_uuid)?;
-    // That of the member that is furthest behind.
-    let committed = all
+    verify_component_allowing_arbitrator(snapshot, &members, state_uuid)?;
+
+    // Use the position of the member that is furthest behind.
+    let committed = statuses
         .iter()
         .map(|status| status.last_committed)
         .collect::<Option<Vec<_>>>();
     let committed = committed
-        .and_then(|all| all.into_iter().min())
+        .and_then(|seqnos| seqnos.into_iter().min())
         .ok_or("a member does not report its last commit")?;
-    Ok(Survivors::Galera {
+
+    Ok(SurvivingData::Galera {
         state_uuid,
         committed,
     })
 }
 
-/// The same by two checks with the required time between them (safety D5, G1).
+/// The data that all members have, confirmed by two checks with the required time between them
+/// (safety D5, G1).
 ///
 /// # Errors
-/// The refusal.
-pub fn survivors_of_both(first: &Snapshot, second: &Snapshot) -> Result<Survivors, Refusal> {
-    let wrong = match (survivors(first), survivors(second)) {
+/// If a member is unhealthy in either check, or the cluster changed in between.
+pub fn confirm_surviving_data(
+    first: &Snapshot,
+    second: &Snapshot,
+) -> Result<SurvivingData, Refusal> {
+    let problems = match (surviving_data(first), surviving_data(second)) {
         // Positions only grow, so the second check counts.
         (Ok(before), Ok(now)) => {
-            let settlement = settled(first, second);
-            let moved = [settlement.moved, settlement.unseen].concat();
-            if moved.is_empty() && same_history(&before, &now) {
+            let settlement = compare_checks(first, second);
+            let changes = [settlement.changes, settlement.unread_facts].concat();
+            if changes.is_empty() && is_same_history(&before, &now) {
                 return Ok(now);
             }
-            moved
+            changes
         }
-        (Err(wrong), _) | (_, Err(wrong)) => wrong,
+        (Err(problems), _) | (_, Err(problems)) => problems,
     };
-    Err(unfit(second, wrong))
+
+    Err(unhealthy_cluster_refusal(second, problems))
 }
 
-/// Whether two checks show the same data.
+/// Whether two checks show data of the same history.
 #[must_use]
-pub fn same_history(one: &Survivors, other: &Survivors) -> bool {
+pub fn is_same_history(one: &SurvivingData, other: &SurvivingData) -> bool {
     match (one, other) {
         (
-            Survivors::Galera {
+            SurvivingData::Galera {
                 state_uuid: one, ..
             },
-            Survivors::Galera {
+            SurvivingData::Galera {
                 state_uuid: other, ..
             },
         ) => one == other,
-        (Survivors::Replication { logs: one }, Survivors::Replication { logs: other }) => {
-            one.is_of_one_history(other)
+        (SurvivingData::Replication { logs: one }, SurvivingData::Replication { logs: other }) => {
+            one.has_same_history(other)
         }
-        (Survivors::Other(_), Survivors::Other(_)) => true,
+        (SurvivingData::NotComparable(_), SurvivingData::NotComparable(_)) => true,
         _ => false,
     }
 }
 
-/// The refusal because of unhealthy members.
+/// The refusal to prune while members are unhealthy.
 #[must_use]
-pub fn unfit(seen: &Snapshot, wrong: Vec<String>) -> Refusal {
-    let name = &seen.target.name;
+pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: Vec<String>) -> Refusal {
+    let name = &snapshot.target.name;
     let summary =
         format!("{name} is not healthy: until it is, a left-over volume may be the best copy");
-    Refusal::new(&SURVIVORS_UNWELL, summary)
-        .because(wrong)
-        .plugin(&format!("status {name}"))
+    Refusal::new(&MEMBERS_UNHEALTHY, summary)
+        .with_evidence(problems)
+        .suggest_plugin(&format!("status {name}"))
 }
 
-/// The volume whose server was alone in a primary component with the members' state UUID when it ended. Any other one may have been in
-/// that component before, and no file shows that.
+/// Finds the volume whose server was alone in a primary component, with the members' state UUID,
+/// when it stopped. Any other left-over volume may have been in that component before, and no file
+/// shows that.
 #[must_use]
-pub fn apart<'a>(all: &'a [Leftover], survivors: &Survivors) -> Option<&'a Leftover> {
-    let Survivors::Galera { state_uuid, .. } = survivors else {
+pub fn find_isolated_leftover<'a>(
+    leftovers: &'a [LeftoverVolumes],
+    survivors: &SurvivingData,
+) -> Option<&'a LeftoverVolumes> {
+    let SurvivingData::Galera { state_uuid, .. } = survivors else {
         return None;
     };
-    all.iter().find(|left| {
-        let files = left.files.known().ok();
+
+    leftovers.iter().find(|leftover| {
+        let files = leftover.files.known().ok();
         files.is_some_and(|files| {
-            files.was_alone()
+            files.was_sole_member()
                 && files
                     .grastate
                     .parsed()
@@ -331,59 +387,61 @@ pub fn apart<'a>(all: &'a [Leftover], survivors: &Survivors) -> Option<&'a Lefto
     })
 }
 
-/// Decides about the volumes of one ordinal. `apart`: as [`apart`].
+/// Decides whether the volumes of one ordinal are deleted. `isolated` is the result of
+/// [`find_isolated_leftover`].
 #[must_use]
-pub fn fate(
-    left: &Leftover,
-    apart: Option<&Leftover>,
-    survivors: &Survivors,
-    accepted: &[Loss],
-) -> Fate {
-    let stays = |because: String| Fate::Stays {
-        because,
-        loss: None,
-    };
-    match left.used_by.known() {
-        Err(why) => return stays(format!("it is unknown which pods use it: {why}")),
+pub fn decide_leftover(
+    leftover: &LeftoverVolumes,
+    isolated: Option<&LeftoverVolumes>,
+    survivors: &SurvivingData,
+    accepted: &[LossToken],
+) -> LeftoverDecision {
+    let keep = |reason: String| LeftoverDecision::Keep { reason, loss: None };
+
+    match leftover.used_by.known() {
+        Err(why) => return keep(format!("it is unknown which pods use it: {why}")),
         Ok(pods) if !pods.is_empty() => {
             let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
-            return stays(format!("it is used by {}", pods.join(", ")));
+            return keep(format!("it is used by {}", pods.join(", ")));
         }
         Ok(_) => {}
     }
-    let (because, what) = match (left.files.known().map(Holds::at_rest), survivors) {
-        (Ok(Holds::Nothing), _) => {
-            return Fate::Goes {
-                because: "it is empty".to_owned(),
+
+    let (reason, lost_data) = match (
+        leftover.files.known().map(StoredData::from_stopped_server),
+        survivors,
+    ) {
+        (Ok(StoredData::Empty), _) => {
+            return LeftoverDecision::Delete {
+                reason: "it is empty".to_owned(),
                 loss: None,
             };
         }
-        (Ok(Holds::At { uuid, seqno, alone }), survivors) => {
-            match beyond(uuid, seqno, alone, apart, survivors) {
-                Ok(because) => {
-                    return Fate::Goes {
-                        because,
-                        loss: None,
-                    };
-                }
-                Err(because) => (because, format!("{uuid}:{seqno}")),
+        (
+            Ok(StoredData::GaleraShutdown {
+                uuid,
+                seqno,
+                was_sole_member,
+            }),
+            survivors,
+        ) => match check_members_have_position(uuid, seqno, was_sole_member, isolated, survivors) {
+            Ok(reason) => {
+                return LeftoverDecision::Delete { reason, loss: None };
             }
-        }
-        (Ok(Holds::Logged(found)), Survivors::Replication { logs }) => {
-            match logs.ended(&left.pod, &found) {
+            Err(because) => (because, format!("{uuid}:{seqno}")),
+        },
+        (Ok(StoredData::BinlogShutdown(found)), SurvivingData::Replication { logs }) => {
+            match logs.final_log_state(&leftover.pod, &found) {
                 Err(why) => (
                     format!("its transactions are unknown: {why}"),
-                    unknown(left),
+                    unknown_loss_id(leftover),
                 ),
                 Ok(state) => {
-                    let lacking = logs.lacking(state);
+                    let lacking = logs.missing_ranges(state);
                     if lacking.is_empty() {
-                        let because =
+                        let reason =
                             format!("every member has all transactions of its log, up to {state}");
-                        return Fate::Goes {
-                            because,
-                            loss: None,
-                        };
+                        return LeftoverDecision::Delete { reason, loss: None };
                     }
                     let lacking = lacking.into_iter().collect::<Vec<_>>().join("+");
                     (
@@ -395,52 +453,61 @@ pub fn fate(
                 }
             }
         }
-        (Ok(logged @ Holds::Logged(_)), Survivors::Other(why)) => (
+        (Ok(logged @ StoredData::BinlogShutdown(_)), SurvivingData::NotComparable(why)) => (
             format!(
                 "its log ended with {logged}, and the members have no log to compare it with: {why}"
             ),
-            unknown(left),
+            unknown_loss_id(leftover),
         ),
-        (Ok(logged @ Holds::Logged(_)), Survivors::Galera { .. }) => (
+        (Ok(logged @ StoredData::BinlogShutdown(_)), SurvivingData::Galera { .. }) => (
             format!("its log ended with {logged}, and the members have no log to compare it with"),
-            unknown(left),
+            unknown_loss_id(leftover),
         ),
-        (Ok(Holds::Unknown(why)), _) => (format!("its position is unknown: {why}"), unknown(left)),
-        (Err(why), _) => (format!("its files could not be read: {why}"), unknown(left)),
+        (Ok(StoredData::Unknown(why)), _) => (
+            format!("its position is unknown: {why}"),
+            unknown_loss_id(leftover),
+        ),
+        (Err(why), _) => (
+            format!("its files could not be read: {why}"),
+            unknown_loss_id(leftover),
+        ),
     };
-    let name = left.claims.first().map_or("", |claim| claim.name.as_str());
-    let loss = Loss(format!("{name}:{what}"));
+
+    let name = leftover
+        .claims
+        .first()
+        .map_or("", |claim| claim.name.as_str());
+    let loss = LossToken(format!("{name}:{lost_data}"));
     // One value of the flag may name several volumes, and one volume several GTID ranges.
     if loss.parts().all(|part| {
         accepted
             .iter()
-            .flat_map(Loss::parts)
+            .flat_map(LossToken::parts)
             .any(|accepted| accepted == part)
     }) {
-        return Fate::Goes {
-            because: format!("its loss was accepted; {because}"),
+        return LeftoverDecision::Delete {
+            reason: format!("its loss was accepted; {reason}"),
             loss: Some(loss),
         };
     }
-    Fate::Stays {
-        because,
+
+    LeftoverDecision::Keep {
+        reason,
         loss: Some(loss),
     }
 }
 
-/// Why every member has the data of a Galera member that stopped there.
-///
-/// # Errors
-/// Why not.
-fn beyond(
+/// Checks that every member has the data of a Galera member that stopped at `uuid:seqno`. Both `Ok`
+/// and `Err` hold the explanation for the user.
+fn check_members_have_position(
     uuid: Uuid,
     seqno: u64,
-    alone: bool,
-    apart: Option<&Leftover>,
-    survivors: &Survivors,
+    was_alone: bool,
+    isolated: Option<&LeftoverVolumes>,
+    survivors: &SurvivingData,
 ) -> Result<String, String> {
     let committed = match survivors {
-        Survivors::Galera {
+        SurvivingData::Galera {
             state_uuid,
             committed,
         } if uuid == *state_uuid => *committed,
@@ -451,19 +518,21 @@ fn beyond(
             );
         }
     };
+
     if seqno > committed {
         return Err(format!(
             "it is ahead of the members, which are at {committed}: no other server has its last write sets"
         ));
     }
-    let others = "the same seqnos may be other rows there";
-    match apart {
-        _ if alone => Err(format!(
-            "its server was alone in a primary component when it ended, and the members continued without it: {others}"
+
+    let divergence_note = "the same seqnos may be other rows there";
+    match isolated {
+        _ if was_alone => Err(format!(
+            "its server was alone in a primary component when it ended, and the members continued without it: {divergence_note}"
         )),
-        Some(apart) => Err(format!(
-            "the server of {} was alone in a primary component when it ended, and this one may have been with it before: {others}",
-            apart.pod
+        Some(isolated) => Err(format!(
+            "the server of {} was alone in a primary component when it ended, and this one may have been with it before: {divergence_note}",
+            isolated.pod
         )),
         None => Ok(format!(
             "every member has {uuid}:{seqno} and all before it: the members are at {committed} or later"
@@ -471,10 +540,14 @@ fn beyond(
     }
 }
 
-/// Without a position, the uid of the PVC identifies the loss, so that it fits no other one.
-fn unknown(left: &Leftover) -> String {
+/// Identifies the loss of a volume without a known position by the uid of its PVC, so that
+/// accepting it matches no other volume.
+fn unknown_loss_id(leftover: &LeftoverVolumes) -> String {
     format!(
         "unknown:{}",
-        left.claims.first().map_or("", |claim| claim.uid.as_str())
+        leftover
+            .claims
+            .first()
+            .map_or("", |claim| claim.uid.as_str())
     )
 }

@@ -3,57 +3,63 @@
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::operation::plan::Loss;
+use crate::decide::operation::plan::LossToken;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::volumes::Volume;
+use crate::model::volumes::PvcDetails;
 
 #[derive(Clone, Debug)]
 pub struct VolumeReport {
     pub outcome: VolumeOutcome,
-    /// One sentence.
+    /// The result, as one sentence.
     pub message: String,
-    /// Why it stopped early.
+    /// The rule that made the operation stop early.
     pub rule: Option<&'static Rule>,
-    pub items: Vec<Item>,
+    pub items: Vec<ClaimReport>,
     pub notes: Vec<String>,
-    pub next: Vec<NextCommand>,
-    /// Jobs whose deletion is not confirmed.
-    pub left: Vec<String>,
+    pub next_commands: Vec<NextCommand>,
+    /// Helper Jobs whose deletion is not confirmed.
+    pub leftover_jobs: Vec<String>,
 }
 
 impl VolumeReport {
-    /// Unless it is a plan, the PVCs that are still to do were not reached. `why` is the reason, given at the first of them.
+    /// Builds the report. Unless it is a plan, unfinished PVCs are marked as failed, pending or not
+    /// reached. `why` becomes the reason of the first of them.
     #[must_use]
-    pub fn new(outcome: VolumeOutcome, items: &[Item], mut why: Option<&str>) -> Self {
+    pub fn new(outcome: VolumeOutcome, items: &[ClaimReport], mut why: Option<&str>) -> Self {
         let is_plan = matches!(outcome, VolumeOutcome::Planned | VolumeOutcome::Denied);
         let mut items = items.to_vec();
-        for item in items.iter_mut().filter(|item| item.is_open() && !is_plan) {
+
+        for item in items
+            .iter_mut()
+            .filter(|item| item.is_unfinished() && !is_plan)
+        {
             let has_failed =
                 why.is_some() && matches!(outcome, VolumeOutcome::Failed | VolumeOutcome::TimedOut);
-            item.did = match item.did {
-                _ if has_failed => Did::Failed,
-                Did::Growing => Did::Pending,
-                _ => Did::NotReached,
+            item.state = match item.state {
+                _ if has_failed => ClaimChangeState::Failed,
+                ClaimChangeState::Expanding => ClaimChangeState::Pending,
+                _ => ClaimChangeState::NotReached,
             };
             if let Some(why) = why.take() {
-                why.clone_into(&mut item.because);
+                why.clone_into(&mut item.reason);
             }
         }
+
         Self {
             outcome,
             message: String::new(),
             rule: None,
             items,
             notes: Vec::new(),
-            next: Vec::new(),
-            left: Vec::new(),
+            next_commands: Vec::new(),
+            leftover_jobs: Vec::new(),
         }
     }
 
     #[must_use]
-    pub fn count(&self, did: Did) -> usize {
-        self.items.iter().filter(|item| item.did == did).count()
+    pub fn count_in_state(&self, state: ClaimChangeState) -> usize {
+        self.items.iter().filter(|item| item.state == state).count()
     }
 }
 
@@ -62,7 +68,7 @@ pub enum VolumeOutcome {
     Done,
     NothingToDo,
     Planned,
-    /// Of a dry run: the API server would reject it.
+    /// In a dry run: the API server would reject the change.
     Denied,
     Declined,
     NoTerminal,
@@ -72,90 +78,105 @@ pub enum VolumeOutcome {
     Failed,
 }
 
-/// One PVC.
+/// What an operation did, or would do, to one PVC.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Item {
+pub struct ClaimReport {
     pub name: String,
     pub uid: String,
     pub ordinal: Ordinal,
-    pub did: Did,
-    pub because: String,
-    /// The loss that has to be accepted before it is deleted.
-    pub loss: Option<Loss>,
-    /// `persistentVolumeReclaimPolicy` of its volume.
-    pub reclaim: Fact<String>,
+    #[serde(rename = "did")]
+    pub state: ClaimChangeState,
+    #[serde(rename = "because")]
+    pub reason: String,
+    /// The data loss that has to be accepted before the PVC is deleted.
+    pub loss: Option<LossToken>,
+    /// The `persistentVolumeReclaimPolicy` of the PVC's volume.
+    #[serde(rename = "reclaim")]
+    pub reclaim_policy: Fact<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Did {
+pub enum ClaimChangeState {
     Deleted,
     /// The API server has accepted the deletion, but the PVC still exists.
-    Going,
+    #[serde(rename = "going")]
+    Terminating,
     Kept,
     WouldDelete,
-    /// A helper pod would read it first, and its contents decide.
+    /// A helper pod would read the PVC first, and its contents decide whether it is deleted.
     WouldRead,
     Expanded,
-    /// Kubernetes completes it later, for example when a pod mounts it.
+    /// Kubernetes completes the expansion later, for example when a pod mounts the PVC.
     Pending,
     WouldExpand,
     /// The size was requested, and is not reached yet.
-    Growing,
+    #[serde(rename = "growing")]
+    Expanding,
     Failed,
     NotReached,
 }
 
-impl Item {
-    pub fn new(volume: &Volume, ordinal: Ordinal, did: Did, because: impl Into<String>) -> Self {
-        let (name, uid, reclaim) = (
-            volume.name.clone(),
-            volume.uid.clone(),
-            Fact::Unknown(Why::NotAsked),
-        );
+impl ClaimReport {
+    pub fn new(
+        volume: &PvcDetails,
+        ordinal: Ordinal,
+        state: ClaimChangeState,
+        reason: impl Into<String>,
+    ) -> Self {
+        let name = volume.name.clone();
+        let uid = volume.uid.clone();
+        let reclaim_policy = Fact::Unknown(Why::NotAsked);
         Self {
             name,
             uid,
             ordinal,
-            did,
-            because: because.into(),
+            state,
+            reason: reason.into(),
             loss: None,
-            reclaim,
+            reclaim_policy,
         }
     }
 
-    /// Whether it is still to do.
+    /// Whether the change of this PVC is still to be made or completed.
     #[must_use]
-    pub const fn is_open(&self) -> bool {
+    pub const fn is_unfinished(&self) -> bool {
         matches!(
-            self.did,
-            Did::WouldRead | Did::WouldDelete | Did::WouldExpand | Did::Growing
+            self.state,
+            ClaimChangeState::WouldRead
+                | ClaimChangeState::WouldDelete
+                | ClaimChangeState::WouldExpand
+                | ClaimChangeState::Expanding
         )
     }
 
-    /// What becomes of the data, if the PVC is deleted.
+    /// A sentence on what happens to the data, if this PVC is deleted.
     #[must_use]
-    pub fn consequence(&self) -> Option<String> {
-        matches!(self.did, Did::WouldDelete | Did::Going | Did::Deleted).then(|| {
-            match self.reclaim.known().map(String::as_str) {
-                Ok("Retain") => {
-                    "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()
-                }
-                Ok("Delete") if self.did == Did::Deleted => {
-                    "its data was deleted as well (reclaim policy Delete)".to_owned()
-                }
-                Ok("Delete") => "its data is deleted as well (reclaim policy Delete)".to_owned(),
-                Ok(policy) => format!("reclaim policy {policy}"),
-                Err(why) => {
-                    format!("its data is probably deleted as well (reclaim policy unknown: {why})")
-                }
+    pub fn data_consequence(&self) -> Option<String> {
+        matches!(
+            self.state,
+            ClaimChangeState::WouldDelete
+                | ClaimChangeState::Terminating
+                | ClaimChangeState::Deleted
+        )
+        .then(|| match self.reclaim_policy.known().map(String::as_str) {
+            Ok("Retain") => {
+                "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()
+            }
+            Ok("Delete") if self.state == ClaimChangeState::Deleted => {
+                "its data was deleted as well (reclaim policy Delete)".to_owned()
+            }
+            Ok("Delete") => "its data is deleted as well (reclaim policy Delete)".to_owned(),
+            Ok(policy) => format!("reclaim policy {policy}"),
+            Err(why) => {
+                format!("its data is probably deleted as well (reclaim policy unknown: {why})")
             }
         })
     }
 }
 
 #[must_use]
-pub fn volumes(count: usize) -> String {
+pub fn format_volume_count(count: usize) -> String {
     if count == 1 {
         "1 volume".to_owned()
     } else {
@@ -164,6 +185,6 @@ pub fn volumes(count: usize) -> String {
 }
 
 #[must_use]
-pub const fn was(count: usize) -> &'static str {
+pub const fn was_or_were(count: usize) -> &'static str {
     if count == 1 { "was" } else { "were" }
 }

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::model::dump::{qualify, quote_name};
+use crate::model::dump::{quote_name, quote_qualified_name};
 
-/// A table, a view, a routine or an event.
+/// The database and name of a table, a view, a routine or an event.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QualifiedName {
     pub database: String,
@@ -22,7 +22,7 @@ impl QualifiedName {
 
     #[must_use]
     pub fn to_sql(&self) -> String {
-        qualify(&self.database, &self.name)
+        quote_qualified_name(&self.database, &self.name)
     }
 }
 
@@ -40,7 +40,7 @@ pub struct Catalog {
     /// Folders whose names no database can have, such as `shop.bak`.
     pub copied_folders: Vec<String>,
     /// `event_scheduler=DISABLED`: the server rejects every statement about events.
-    pub hides_events: bool,
+    pub is_event_scheduler_disabled: bool,
     /// The server and its mariadb-dump are 10.11 or later.
     pub can_dump_history: bool,
 }
@@ -49,9 +49,9 @@ pub struct Catalog {
 pub struct CatalogTable {
     pub name: QualifiedName,
     pub kind: TableKind,
-    /// `None`: a view, or a table that cannot be opened.
+    /// The storage engine. `None` for a view, or for a table that cannot be opened.
     pub engine: Option<String>,
-    /// All columns, of a table that has a [`ColumnKind::Float`]. Empty for other tables.
+    /// All columns, if the table has a [`ColumnKind::Float`] column. Empty for other tables.
     pub columns: Vec<CatalogColumn>,
 }
 
@@ -59,7 +59,7 @@ pub struct CatalogTable {
 pub enum TableKind {
     Plain,
     /// System-versioned, by time.
-    Versioned,
+    VersionedByTime,
     VersionedByTransaction,
     /// A view whose table, column or function no longer exists.
     BrokenView,
@@ -73,7 +73,8 @@ pub struct CatalogColumn {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnKind {
-    /// A stored `FLOAT` without a scale. The server prints six digits of it, and it needs up to nine.
+    /// A stored `FLOAT` without a scale. The server prints six digits of such a value, but it needs
+    /// up to nine.
     Float,
     /// The explicit beginning of the period of a system-versioned table.
     RowStart,
@@ -83,7 +84,7 @@ pub enum ColumnKind {
 #[derive(Clone, Debug)]
 pub struct CatalogEvent {
     pub name: QualifiedName,
-    /// It was created on another server, and does not run on this one.
+    /// The event was created on another server, and does not run on this one.
     pub is_replicated: bool,
 }
 
@@ -91,7 +92,7 @@ pub struct CatalogEvent {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Grantee {
     pub user: String,
-    /// Empty for a role.
+    /// The host part of a user; empty for a role.
     pub host: String,
 }
 
@@ -123,24 +124,24 @@ impl fmt::Display for Grantee {
 
 /// How a grantee is related to databases and roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Relation {
+pub enum GranteeRelation {
     Exists,
-    /// It may read or write all databases.
+    /// The grantee may read or write all databases.
     GlobalAccess,
-    /// It has privileges on the databases whose names match this pattern of `LIKE`.
+    /// The grantee has privileges on the databases whose names match this `LIKE` pattern.
     DatabaseAccess(String),
     TableAccess(QualifiedName),
     RoutineAccess(QualifiedName),
-    /// It is the definer of a view, a routine, a trigger or an event in this database.
-    Defines(String),
+    /// The grantee is the definer of a view, a routine, a trigger or an event in this database.
+    DefinerIn(String),
     HasRole(String),
 }
 
 /// A MyISAM or Aria table on one Galera member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalTable {
+pub struct MemberLocalTable {
     pub name: QualifiedName,
-    pub rows: u64,
-    /// `None`: the table is too large to be locked for that.
+    pub row_count: u64,
+    /// `None` if the table is too large to be locked for a checksum.
     pub checksum: Option<String>,
 }

@@ -1,13 +1,13 @@
-//! The format of a new backup, which its name tells.
+//! The file format of a new backup, as its name determines it.
 
-use super::{Compression, Method};
+use super::{BackupCreationMethod, Compression};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileFormat {
     Plain,
     Compressed(Compression),
     /// The name has no known extension: zstd, or gzip if the server's image has no zstd.
-    AnyCompression,
+    DefaultCompression,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,10 +15,12 @@ pub enum FileFormat {
 pub struct UnsupportedFormat(String);
 
 impl FileFormat {
+    /// The format that a file name asks for.
+    ///
     /// # Errors
-    /// The name promises a format that is only read.
-    pub fn of_name(path: &str) -> Result<Self, UnsupportedFormat> {
-        let extension = path.rsplit_once('.').map_or("", |(_, it)| it);
+    /// The extension names a format that this program can read but not write.
+    pub fn from_file_name(path: &str) -> Result<Self, UnsupportedFormat> {
+        let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
         Ok(match extension.to_lowercase().as_str() {
             "sql" | "xb" | "xbstream" | "mbstream" => Self::Plain,
             "gz" | "gzip" => Self::Compressed(Compression::Gzip),
@@ -26,38 +28,20 @@ impl FileFormat {
             "xz" | "bz2" | "zip" | "tar" | "tgz" => {
                 return Err(UnsupportedFormat(extension.to_owned()));
             }
-            _ => Self::AnyCompression,
+            _ => Self::DefaultCompression,
         })
     }
 
-    /// The extensions of a default name.
+    /// The extensions of a backup's default file name.
     #[must_use]
-    pub const fn default_extension(method: Method) -> &'static str {
+    pub const fn default_extension(method: BackupCreationMethod) -> &'static str {
         match method {
-            Method::Logical => ".sql.zst",
-            Method::Physical => ".xb.zst",
-            Method::Snapshot | Method::Offline => "",
+            BackupCreationMethod::Logical => ".sql.zst",
+            BackupCreationMethod::Physical => ".xb.zst",
+            BackupCreationMethod::Snapshot | BackupCreationMethod::Offline => "",
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_last_extension_counts() {
-        for (name, format) in [
-            ("a/db.SQL", FileFormat::Plain),
-            ("db.gz.xb", FileFormat::Plain),
-            ("db.sql.gz", FileFormat::Compressed(Compression::Gzip)),
-            ("db.zst", FileFormat::Compressed(Compression::Zstd)),
-            ("db.sql.before-20261224", FileFormat::AnyCompression),
-            ("a.sql/sql", FileFormat::AnyCompression),
-            ("sql", FileFormat::AnyCompression),
-        ] {
-            assert_eq!(FileFormat::of_name(name), Ok(format), "{name}");
-        }
-        assert!(FileFormat::of_name("db.sql.xz").is_err());
-    }
-}
+mod tests;

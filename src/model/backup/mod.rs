@@ -9,18 +9,18 @@ use std::fmt::Display;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::position::Position;
+use super::position::GaleraPosition;
 
-/// The newest format of descriptions that this version reads.
-const FORMAT: u32 = 3;
+/// The newest format of backup descriptions that this version can read.
+const NEWEST_DESCRIPTION_FORMAT: u32 = 3;
 
-/// The databases of every server that hold no data of users.
-const OWN: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
+/// The databases that every server has, and that hold no user data.
+const BUILTIN_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 
 /// How a backup is made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Method {
+pub enum BackupCreationMethod {
     /// A dump in SQL.
     #[default]
     Logical,
@@ -28,14 +28,16 @@ pub enum Method {
     Physical,
     /// A VolumeSnapshot, taken while commits were blocked.
     Snapshot,
-    /// An archive of the data directory of a stopped server: what a physical restore has replaced.
+    /// An archive of a stopped server's data directory, made of the data that a physical restore
+    /// replaced.
     Offline,
 }
 
-impl Method {
-    /// The format of the description. A version that does not know the method refuses it, and does not load such a file as SQL.
+impl BackupCreationMethod {
+    /// The format version of the description for this kind of backup. A release that does not know
+    /// the method refuses the description, and so does not load such a file as SQL.
     #[must_use]
-    pub const fn format(self) -> u32 {
+    pub const fn description_format(self) -> u32 {
         match self {
             Self::Logical => 1,
             Self::Physical => 2,
@@ -57,27 +59,32 @@ impl Method {
 /// The content of `FILE.json`, which describes the backup `FILE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Backup {
-    pub format: u32,
+pub struct BackupDescription {
+    #[serde(rename = "format")]
+    pub format_version: u32,
     #[serde(default, skip_serializing_if = "is_logical")]
-    pub method: Method,
-    /// `None`: another program has made the backup.
+    pub method: BackupCreationMethod,
+    /// The server that was backed up. `None` if another program made the backup.
     #[serde(flatten)]
-    pub origin: Option<Origin>,
-    pub began: Timestamp,
-    pub ended: Timestamp,
-    /// The GTID position of its contents. `null`: the server had none.
+    pub origin: Option<BackupOrigin>,
+    #[serde(rename = "began")]
+    pub started_at: Timestamp,
+    #[serde(rename = "ended")]
+    pub ended_at: Timestamp,
+    /// The GTID position of the backup's contents. `null` if the server had none.
     pub gtid: Option<String>,
-    /// Of a Galera member: it contains at least the write sets up to this one, and a snapshot no later one.
+    /// For a backup of a Galera member: the backup contains at least the write sets up to this
+    /// position, and a snapshot contains no later ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub galera_position: Option<Position>,
+    pub galera_position: Option<GaleraPosition>,
     #[serde(flatten)]
-    pub contents: Contents,
+    pub contents: BackupContents,
     #[serde(flatten)]
-    pub dump: Dump,
-    /// What it does not contain, and why: `the view shop.orders, which cannot be read`.
+    pub file: BackupFileInfo,
+    /// What the backup does not contain, and why: `the view shop.orders, which cannot be read`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub left_out: Vec<String>,
+    #[serde(rename = "leftOut")]
+    pub omissions: Vec<String>,
     /// The users (`app@%`) and roles of a logical backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<String>,
@@ -86,7 +93,7 @@ pub struct Backup {
 /// The server that was backed up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Origin {
+pub struct BackupOrigin {
     pub namespace: String,
     pub name: String,
     pub pod: String,
@@ -96,24 +103,25 @@ pub struct Origin {
 /// What a server or a backup contains.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Contents {
-    /// Empty: they are not known before a server has started on the backup.
+pub struct BackupContents {
+    /// Empty if the databases are not known until a server has started on the backup.
     pub databases: Vec<Database>,
-    /// The server's setting: 0 unless names are not case-sensitive.
+    /// The server's `lower_case_table_names`: 0 if names are case-sensitive.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lower_case_table_names: u8,
-    /// Scheduled events that ran on the primary, or on a Galera member. Replicas have them disabled.
+    /// Scheduled events that ran on the primary, or on a Galera member. Replicas have them
+    /// disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
-    /// Whether these were all databases of users. `None`: an older version has made the backup.
+    /// Whether the backup includes all user databases. `None` if an older version made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_all_databases: Option<bool>,
-    /// Only the tables that a restore or its abort took out of use.
+    /// The backup holds only the tables that a restore, or its abort, took out of use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replaced_data: bool,
 }
 
-impl Contents {
+impl BackupContents {
     /// The size of all rows, as far as it is known.
     #[must_use]
     pub fn data_bytes(&self) -> u64 {
@@ -131,48 +139,56 @@ pub struct Database {
     pub name: String,
     /// How many tables it has, without views.
     pub tables: u64,
-    /// Size of its rows on the server, without indexes. `None`: an older version has made the backup.
+    /// Size of its rows on the server, without indexes. `None`: an older version has made the
+    /// backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
 }
 
-/// The file itself.
+/// The size, compression and checksum of a backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Dump {
-    /// `None`: its first bytes show whether and how it is compressed.
+pub struct BackupFileInfo {
+    /// `None` if the file's first bytes have to show whether and how it is compressed.
     pub compression: Option<Compression>,
     pub size_bytes: u64,
-    /// `None`: a snapshot, or a file of another program.
+    /// `None` for a snapshot, or for a file of another program.
     pub sha256: Option<String>,
 }
 
-impl Dump {
-    /// No backup is empty: some storage reports 0, or no size, for a snapshot.
+impl BackupFileInfo {
+    /// The size, or `None` if it is 0. No backup is empty, but some storage reports 0 or no size
+    /// for a snapshot.
     #[must_use]
     pub fn known_size(&self) -> Option<u64> {
         (self.size_bytes > 0).then_some(self.size_bytes)
     }
 
-    /// The program that decompresses it; empty: not known.
+    /// The program that decompresses the file; empty if that is not known.
     #[must_use]
-    pub fn packer(&self) -> &'static str {
+    pub fn decompression_program(&self) -> &'static str {
         self.compression.map_or("", Compression::program)
     }
 
-    /// Compares it with a file that was read.
+    /// Checks that a file that was read has the recorded size and checksum.
     ///
     /// # Errors
     /// How the file differs, as one sentence.
-    pub fn compare(&self, file: impl Display, size: u64, sha256: &str) -> Result<(), String> {
+    pub fn verify_size_and_checksum(
+        &self,
+        file: impl Display,
+        size: u64,
+        sha256: &str,
+    ) -> Result<(), String> {
         if size != self.size_bytes {
             return Err(format!(
                 "{file} has {size} bytes instead of {}",
                 self.size_bytes
             ));
         }
+
         match &self.sha256 {
-            Some(own) if own != sha256 => Err(format!(
+            Some(recorded) if recorded != sha256 => Err(format!(
                 "{file} was changed since it was made: its checksum differs"
             )),
             _ => Ok(()),
@@ -197,9 +213,9 @@ impl Compression {
         }
     }
 
-    /// The compression of a program.
+    /// The compression that the program of this name produces.
     #[must_use]
-    pub fn of(program: &str) -> Option<Self> {
+    pub fn from_program(program: &str) -> Option<Self> {
         [Self::Zstd, Self::Gzip]
             .into_iter()
             .find(|compression| compression.program() == program)
@@ -207,8 +223,8 @@ impl Compression {
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-fn is_logical(method: &Method) -> bool {
-    *method == Method::Logical
+fn is_logical(method: &BackupCreationMethod) -> bool {
+    *method == BackupCreationMethod::Logical
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
@@ -218,40 +234,41 @@ const fn is_zero(value: &u8) -> bool {
 
 /// A file on a volume with backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredBackupFile {
     pub name: String,
     pub size_bytes: u64,
     pub modified: Timestamp,
-    /// `None`: this program has not made it, or its description is missing.
-    pub backup: Option<Backup>,
-    /// It is known to be incomplete.
-    pub is_cut: bool,
+    /// The description of the backup. `None` if this program did not make the file, or its
+    /// description is missing.
+    pub description: Option<BackupDescription>,
+    /// The file is known to be incomplete.
+    pub is_incomplete: bool,
 }
 
-impl Stored {
-    /// A file without a description. An empty one, or a part, is incomplete.
+impl StoredBackupFile {
+    /// A file without a description. It counts as incomplete if it is empty or ends with `.part`.
     #[must_use]
     pub fn new(name: String, size_bytes: u64, modified: Timestamp) -> Self {
         Self {
-            is_cut: size_bytes == 0 || name.ends_with(".part"),
+            is_incomplete: size_bytes == 0 || name.ends_with(".part"),
             name,
             size_bytes,
             modified,
-            backup: None,
+            description: None,
         }
     }
 }
 
-/// How a file was probably made, by its extensions. Only listings use that.
+/// Guesses how a backup file was made from its extensions. Only listings use this.
 #[must_use]
-pub fn method_by_name(name: &str) -> Option<Method> {
+pub fn guess_method_from_name(name: &str) -> Option<BackupCreationMethod> {
     name.rsplit('/')
         .next()?
         .split('.')
         .skip(1)
         .find_map(|extension| match extension.to_ascii_lowercase().as_str() {
-            "sql" => Some(Method::Logical),
-            "xb" | "xbstream" | "mbstream" | "tar" | "tgz" => Some(Method::Physical),
+            "sql" => Some(BackupCreationMethod::Logical),
+            "xb" | "xbstream" | "mbstream" | "tar" | "tgz" => Some(BackupCreationMethod::Physical),
             _ => None,
         })
 }
@@ -261,44 +278,49 @@ pub fn method_by_name(name: &str) -> Option<Method> {
 #[serde(rename_all = "camelCase")]
 pub struct LastBackup {
     /// A path, `pvc/NAME/FILE`, or an object of mariadb-operator.
-    pub place: String,
-    /// `user@host` of a local file.
+    #[serde(rename = "place")]
+    pub location: String,
+    /// For a local file, the `user@host` that has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub on: Option<String>,
-    pub method: Method,
+    #[serde(rename = "on")]
+    pub local_host: Option<String>,
+    pub method: BackupCreationMethod,
     pub as_of: Timestamp,
-    /// `None`: mariadb-operator does not report it.
+    /// `None` for backups of mariadb-operator, which does not report their size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
-    /// Without its databases.
+    /// The backup's description, without its list of databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub description: Option<Box<Backup>>,
+    pub description: Option<Box<BackupDescription>>,
 }
 
-/// The beginning of the names of the databases in which a restore works.
-pub const SCRATCH_PREFIX: &str = "kubectl_mariadb_";
+/// The name prefix of the temporary databases in which a restore works.
+pub const SCRATCH_DATABASE_PREFIX: &str = "kubectl_mariadb_";
 
 /// Whether a database belongs to the server, and not to users.
 #[must_use]
-pub fn is_own(database: &str) -> bool {
-    OWN.iter().any(|own| own.eq_ignore_ascii_case(database))
+pub fn is_builtin_database(database: &str) -> bool {
+    BUILTIN_DATABASES
+        .iter()
+        .any(|builtin| builtin.eq_ignore_ascii_case(database))
 }
 
-/// Whether a schema that a server reports can be a database. It adds a prefix to the name of a
-/// folder that it cannot have created, such as `lost+found`, and rejects that name in statements.
+/// Whether a schema name that a server reports can be a real database. The server adds a prefix to
+/// the name of a folder that it cannot have created, such as `lost+found`, and rejects that name in
+/// statements.
 #[must_use]
 pub fn is_database_name(schema: &str) -> bool {
     !schema.starts_with("#mysql50#")
 }
 
-/// The description of a backup, from its text.
+/// Parses the JSON description of a backup.
 ///
 /// # Errors
-/// The rest of a sentence that begins with the name of the file.
-pub fn readable(text: &str) -> Result<Backup, String> {
-    let mut backup: Backup =
+/// The error text completes a sentence that begins with the name of the file.
+pub fn parse_description_json(text: &str) -> Result<BackupDescription, String> {
+    let mut backup: BackupDescription =
         serde_json::from_str(text).map_err(|problem| format!("describes no backup: {problem}"))?;
-    if backup.format > FORMAT {
+    if backup.format_version > NEWEST_DESCRIPTION_FORMAT {
         return Err("was written by a newer version of kubectl mariadb".to_owned());
     }
 
@@ -310,42 +332,48 @@ pub fn readable(text: &str) -> Result<Backup, String> {
     Ok(backup)
 }
 
-impl Backup {
-    /// A backup of which nothing else is known.
+impl BackupDescription {
+    /// A description with only the method, the time and the file.
     #[must_use]
-    pub fn new(method: Method, at: Timestamp, dump: Dump) -> Self {
-        let (format, contents) = (method.format(), Contents::default());
+    pub fn new(method: BackupCreationMethod, made_at: Timestamp, file: BackupFileInfo) -> Self {
+        let format_version = method.description_format();
+        let contents = BackupContents::default();
         Self {
-            format,
+            format_version,
             method,
             origin: None,
-            began: at,
-            ended: at,
+            started_at: made_at,
+            ended_at: made_at,
             gtid: None,
             galera_position: None,
             contents,
-            dump,
-            left_out: Vec::new(),
+            file,
+            omissions: Vec::new(),
             accounts: Vec::new(),
         }
     }
 
-    /// A backup of another program, which has no description.
+    /// Describes a backup that another program made, and that has no description file.
     #[must_use]
-    pub fn foreign(method: Method, modified: Timestamp, size_bytes: u64) -> Self {
-        let dump = Dump {
+    pub fn from_foreign_file(
+        method: BackupCreationMethod,
+        modified: Timestamp,
+        size_bytes: u64,
+    ) -> Self {
+        let file = BackupFileInfo {
             compression: None,
             size_bytes,
             sha256: None,
         };
-        Self::new(method, modified, dump)
+        Self::new(method, modified, file)
     }
 
-    /// The same for a journal, whose size is limited: a server may have thousands of databases and accounts.
+    /// A copy without the databases and accounts, for a journal: its size is limited, and a server
+    /// may have thousands of them.
     #[must_use]
     pub fn without_databases(&self) -> Self {
         Self {
-            contents: Contents {
+            contents: BackupContents {
                 databases: Vec::new(),
                 ..self.contents.clone()
             },
@@ -354,50 +382,54 @@ impl Backup {
         }
     }
 
-    /// Whether it can be loaded into a cluster as it is. A dump of another program may be incomplete, and may replace accounts.
+    /// Whether the backup can be loaded into a cluster as it is. A dump of another program may be
+    /// incomplete, and may replace accounts.
     #[must_use]
     pub fn is_loadable(&self) -> bool {
-        self.method == Method::Logical && self.dump.sha256.is_some()
+        self.method == BackupCreationMethod::Logical && self.file.sha256.is_some()
     }
 
-    /// `NAMESPACE/NAME`, for a sentence.
+    /// The backed-up cluster as `NAMESPACE/NAME`, for use in a sentence.
     #[must_use]
-    pub fn cluster(&self) -> String {
+    pub fn describe_cluster(&self) -> String {
         self.origin.as_ref().map_or_else(
             || "an unknown cluster".to_owned(),
             |origin| format!("{}/{}", origin.namespace, origin.name),
         )
     }
 
-    /// The databases are as they were at this time.
+    /// The point in time whose data the backup contains.
     #[must_use]
     pub const fn as_of(&self) -> Timestamp {
         match self.method {
-            Method::Logical => self.began,
-            Method::Physical | Method::Snapshot | Method::Offline => self.ended,
+            BackupCreationMethod::Logical => self.started_at,
+            BackupCreationMethod::Physical
+            | BackupCreationMethod::Snapshot
+            | BackupCreationMethod::Offline => self.ended_at,
         }
     }
 
-    /// The names of its databases, for a sentence.
+    /// The names of the backup's databases, for use in a sentence.
     #[must_use]
-    pub fn names(&self) -> String {
+    pub fn describe_databases(&self) -> String {
         let names: Vec<&str> = self
             .contents
             .databases
             .iter()
             .map(|database| database.name.as_str())
             .collect();
+
         if names.is_empty() {
             "all databases".to_owned()
         } else {
-            listed(&names)
+            join_database_names(&names)
         }
     }
 }
 
-/// `shop`, `shop and crm`, `shop, crm and 12 more`.
+/// Lists database names for a sentence: `shop`, `shop and crm`, `shop, crm and 12 more`.
 #[must_use]
-pub fn listed(names: &[&str]) -> String {
+pub fn join_database_names(names: &[&str]) -> String {
     match names {
         [] => "no database".to_owned(),
         [one] => (*one).to_owned(),
@@ -408,27 +440,4 @@ pub fn listed(names: &[&str]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// What users have stored stays readable.
-    #[test]
-    fn the_description_of_the_first_format_is_read() {
-        let text = r#"{"format":1,"namespace":"shop","name":"db","pod":"db-1","serverVersion":"11.8.9","began":"2026-12-21T20:00:00Z",
-            "ended":"2026-12-21T20:00:05Z","gtid":"0-100-7","databases":[{"name":"shop","tables":3}],
-            "compression":"zstd","sizeBytes":1024,"sha256":"ab"}"#;
-        let backup: Backup = serde_json::from_str(text).unwrap();
-        assert_eq!(
-            (backup.names(), backup.dump.packer()),
-            ("shop".to_owned(), "zstd")
-        );
-        let again: Backup = serde_json::from_str(&serde_json::to_string(&backup).unwrap()).unwrap();
-        assert_eq!(again, backup);
-    }
-
-    #[test]
-    fn many_databases_are_counted() {
-        assert_eq!(listed(&["a", "b", "c", "d"]), "a, b and 2 more");
-        assert!(is_own("MySQL") && !is_own("shop"));
-    }
-}
+mod tests;

@@ -11,45 +11,47 @@ use super::format::FileFormat;
 
 /// A file or a folder on this machine, on a PVC or in a bucket; or a VolumeSnapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum BackupLocation {
     Local(PathBuf),
-    Claim(OnClaim),
-    /// `s3://BUCKET/KEY`, or the same with `gs://` or `az://`. Of a listing, the key may be the
-    /// beginning of keys, or empty.
+    Pvc(PvcPath),
+    /// `s3://BUCKET/KEY`, `gs://BUCKET/KEY` or `az://BUCKET/KEY`. In a listing, the key may be a
+    /// key prefix or empty.
     Bucket {
         bucket: Bucket,
         key: String,
     },
-    /// `volumesnapshot/NAME`. Empty: all of a namespace, or a new name.
+    /// `volumesnapshot/NAME`. An empty name stands for all snapshots of a namespace, or for a
+    /// generated name.
     Snapshot(String),
 }
 
-/// `pvc/NAME` or `pvc/NAME/PATH`, in the namespace of the cluster.
+/// A location on a PVC in the cluster's namespace: `pvc/NAME` or `pvc/NAME/PATH`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OnClaim {
+pub struct PvcPath {
     pub claim: String,
-    /// It ends with `/` if it is known to be a folder.
-    pub file: Option<String>,
+    /// The path on the PVC. It ends with `/` if it is known to be a folder.
+    pub path: Option<String>,
 }
 
 /// A bucket, or a container of Azure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bucket {
-    pub provider: Provider,
+    pub provider: ObjectStoreProvider,
     pub name: String,
-    /// The object that has its address and credentials. `None`: they are those of the user.
-    pub configured_by: Option<OperatorObject>,
+    /// The operator object that has the bucket's address and credentials. `None` if the user's own
+    /// are used.
+    pub configured_by: Option<OperatorBackupName>,
 }
 
 /// `backup/NAME` or `physicalbackup/NAME`: an object of mariadb-operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OperatorObject {
+pub struct OperatorBackupName {
     pub kind: BackupKind,
     pub name: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Provider {
+pub enum ObjectStoreProvider {
     S3,
     Gcs,
     Azure,
@@ -57,30 +59,31 @@ pub enum Provider {
 
 /// Where `backup create` stores a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Destination {
-    Place(Place),
-    /// `backup/NAME` or `physicalbackup/NAME`: mariadb-operator makes it, as this object of it describes.
-    Object(BackupKind, String),
+pub enum NewBackupDestination {
+    BackupLocation(BackupLocation),
+    /// `backup/NAME` or `physicalbackup/NAME`: mariadb-operator makes the backup, as this object
+    /// describes.
+    OperatorObject(BackupKind, String),
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PlaceError {
+pub enum BackupLocationError {
     #[error("write {}://BUCKET/KEY, with another extension than .json", .0.scheme())]
-    Bucket(Provider),
+    InvalidBucketUrl(ObjectStoreProvider),
     #[error("{0}:// is not supported: use s3://, gs:// or az://")]
-    Scheme(String),
+    UnsupportedScheme(String),
     #[error("`{0}` is not a valid name of a VolumeSnapshot")]
-    SnapshotName(String),
+    InvalidSnapshotName(String),
     #[error("`{0}` is not a valid name of a PVC; a local file in a folder `pvc` is ./pvc/…")]
-    ClaimName(String),
+    InvalidPvcName(String),
     #[error(
         "`{0}` cannot be the path of a backup on a PVC: no part may begin with `.` or `-`, and the \
          extensions .json and .part are reserved"
     )]
-    ClaimPath(String),
+    InvalidPvcPath(String),
 }
 
-impl Provider {
+impl ObjectStoreProvider {
     const ALL: [Self; 3] = [Self::S3, Self::Gcs, Self::Azure];
 
     #[must_use]
@@ -93,69 +96,80 @@ impl Provider {
     }
 }
 
-impl OperatorObject {
-    /// The object that a relative path can also mean. A name with the extension of a backup is
-    /// that of a file, unless the kind has its API group, as in `backup.k8s.mariadb.com/NAME`.
+impl OperatorBackupName {
+    /// Parses `backup/NAME` or `physicalbackup/NAME`, which could also be a relative path. A name
+    /// with the extension of a backup is taken for a file, unless the kind includes its API group,
+    /// as in `backup.k8s.mariadb.com/NAME`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (resource, name) = text.split_once('/')?;
-        let short = resource.strip_suffix(".k8s.mariadb.com");
-        let kind = match short.unwrap_or(resource) {
+        let kind_without_group = resource.strip_suffix(".k8s.mariadb.com");
+        let kind = match kind_without_group.unwrap_or(resource) {
             "backup" => BackupKind::Logical,
             "physicalbackup" => BackupKind::Physical,
             _ => return None,
         };
-        let is_file =
-            FileFormat::of_name(name) != Ok(FileFormat::AnyCompression) || name.ends_with(".dump");
-        (is_object_name(name) && (short.is_some() || !is_file)).then(|| Self {
+
+        let is_file = FileFormat::from_file_name(name) != Ok(FileFormat::DefaultCompression)
+            || name.ends_with(".dump");
+        (is_object_name(name) && (kind_without_group.is_some() || !is_file)).then(|| Self {
             kind,
             name: name.to_owned(),
         })
     }
 }
 
-impl Destination {
-    /// A local folder `backup` or `physicalbackup` comes before an object of mariadb-operator.
-    ///
-    /// # Errors
-    /// As [`Place::parse`].
-    pub fn parse(text: OsString, is_folder: impl Fn(&Path) -> bool) -> Result<Self, PlaceError> {
-        let object = text.to_str().and_then(OperatorObject::parse);
+impl NewBackupDestination {
+    /// Parses a destination. An existing local folder named `backup` or `physicalbackup` takes
+    /// precedence over an object of mariadb-operator. Fails as [`BackupLocation::parse`] does.
+    pub fn parse(
+        text: OsString,
+        is_folder: impl Fn(&Path) -> bool,
+    ) -> Result<Self, BackupLocationError> {
+        let object = text.to_str().and_then(OperatorBackupName::parse);
         match object.filter(|_| !Path::new(&text).parent().is_some_and(is_folder)) {
-            Some(OperatorObject { kind, name }) => Ok(Self::Object(kind, name)),
-            None => Place::parse(text).map(Self::Place),
+            Some(OperatorBackupName { kind, name }) => Ok(Self::OperatorObject(kind, name)),
+            None => BackupLocation::parse(text).map(Self::BackupLocation),
         }
     }
 }
 
-impl Place {
+impl BackupLocation {
+    /// Parses a location as the user typed it.
+    ///
     /// # Errors
-    /// It begins with `pvc/`, `volumesnapshot/` or the scheme of a URL, and is no such place.
-    pub fn parse(text: OsString) -> Result<Self, PlaceError> {
+    /// The text begins with `pvc/`, `volumesnapshot/` or a URL scheme, but is not a valid location
+    /// of that kind.
+    pub fn parse(text: OsString) -> Result<Self, BackupLocationError> {
         let Some((first, rest)) = text.to_str().and_then(|text| text.split_once('/')) else {
             return Ok(Self::Local(text.into()));
         };
+
         match (first, first.strip_suffix(':').zip(rest.strip_prefix('/'))) {
-            ("pvc", _) => OnClaim::parse(rest).map(Self::Claim),
+            ("pvc", _) => PvcPath::parse(rest).map(Self::Pvc),
             ("volumesnapshot", _) if rest.is_empty() || is_object_name(rest) => {
                 Ok(Self::Snapshot(rest.to_owned()))
             }
-            ("volumesnapshot", _) => Err(PlaceError::SnapshotName(rest.to_owned())),
+            ("volumesnapshot", _) => Err(BackupLocationError::InvalidSnapshotName(rest.to_owned())),
             // A single letter is a drive of Windows.
             (_, Some((scheme, rest))) if scheme.len() > 1 => Self::parse_url(scheme, rest),
             _ => Ok(Self::Local(text.into())),
         }
     }
 
-    fn parse_url(scheme: &str, rest: &str) -> Result<Self, PlaceError> {
-        let provider = Provider::ALL.into_iter().find(|it| it.scheme() == scheme);
-        let provider = provider.ok_or_else(|| PlaceError::Scheme(scheme.to_owned()))?;
+    fn parse_url(scheme: &str, rest: &str) -> Result<Self, BackupLocationError> {
+        let provider = ObjectStoreProvider::ALL
+            .into_iter()
+            .find(|provider| provider.scheme() == scheme);
+        let provider =
+            provider.ok_or_else(|| BackupLocationError::UnsupportedScheme(scheme.to_owned()))?;
 
         let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
         let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-._:$".contains(letter);
         if name.is_empty() || !name.chars().all(is_allowed) || key.ends_with(".json") {
-            return Err(PlaceError::Bucket(provider));
+            return Err(BackupLocationError::InvalidBucketUrl(provider));
         }
+
         let name = name.to_owned();
         Ok(Self::Bucket {
             bucket: Bucket {
@@ -167,12 +181,12 @@ impl Place {
         })
     }
 
-    /// Its path within its storage.
+    /// The path of this location within its storage.
     #[must_use]
     pub fn path(&self) -> Cow<'_, str> {
         match self {
             Self::Local(path) => path.to_string_lossy(),
-            Self::Claim(on) => on.file.as_deref().unwrap_or("").into(),
+            Self::Pvc(pvc) => pvc.path.as_deref().unwrap_or("").into(),
             Self::Bucket { key: path, .. } | Self::Snapshot(path) => path.into(),
         }
     }
@@ -183,9 +197,9 @@ impl Place {
         let path = path.to_owned();
         match self {
             Self::Local(_) => Self::Local(path.into()),
-            Self::Claim(on) => Self::Claim(OnClaim {
-                claim: on.claim.clone(),
-                file: Some(path).filter(|path| !path.is_empty()),
+            Self::Pvc(pvc) => Self::Pvc(PvcPath {
+                claim: pvc.claim.clone(),
+                path: Some(path).filter(|path| !path.is_empty()),
             }),
             Self::Bucket { bucket, .. } => Self::Bucket {
                 bucket: bucket.clone(),
@@ -205,22 +219,23 @@ impl Place {
         }
     }
 
-    /// `-`: stdin or stdout.
+    /// Whether this is `-`, which stands for stdin or stdout.
     #[must_use]
     pub fn is_stream(&self) -> bool {
         matches!(self, Self::Local(path) if path.as_os_str() == "-")
     }
 
-    /// Whether its text shows that it is no single backup.
+    /// Whether the path shows that this is not a single backup: it is empty or ends with a
+    /// separator.
     #[must_use]
     pub fn is_folder(&self) -> bool {
         let path = self.path();
         path.is_empty() || path.ends_with(['/', std::path::MAIN_SEPARATOR])
     }
 
-    /// The last part of its path, as a name that every file system accepts.
+    /// The last part of the path, as a name that every file system accepts.
     #[must_use]
-    pub fn local_name(&self) -> String {
+    pub fn local_file_name(&self) -> String {
         let path = self.path();
         let name = path.rsplit('/').find(|part| !part.is_empty());
         let is_reserved = |letter: char| letter.is_control() || r#"<>:"\|?*"#.contains(letter);
@@ -228,23 +243,24 @@ impl Place {
     }
 }
 
-impl OnClaim {
-    fn parse(text: &str) -> Result<Self, PlaceError> {
+impl PvcPath {
+    fn parse(text: &str) -> Result<Self, BackupLocationError> {
         let (claim, path) = text.split_once('/').unwrap_or((text, ""));
         if !is_object_name(claim) {
-            return Err(PlaceError::ClaimName(claim.to_owned()));
+            return Err(BackupLocationError::InvalidPvcName(claim.to_owned()));
         }
 
-        let is_part = |part: &str| {
+        let is_valid_segment = |part: &str| {
             !part.is_empty() && !part.starts_with(['.', '-']) && !part.contains(['\n', '\0'])
         };
         let is_reserved = path.ends_with(".json") || path.ends_with(".part");
-        if is_reserved || !path.split_terminator('/').all(is_part) {
-            return Err(PlaceError::ClaimPath(path.to_owned()));
+        if is_reserved || !path.split_terminator('/').all(is_valid_segment) {
+            return Err(BackupLocationError::InvalidPvcPath(path.to_owned()));
         }
+
         Ok(Self {
             claim: claim.to_owned(),
-            file: Some(path.to_owned()).filter(|path| !path.is_empty()),
+            path: Some(path.to_owned()).filter(|path| !path.is_empty()),
         })
     }
 }
@@ -255,20 +271,20 @@ fn is_object_name(name: &str) -> bool {
     !name.is_empty() && name.chars().all(is_allowed)
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for BackupLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Local(path) => write!(f, "{}", path.display()),
-            Self::Claim(place) => place.fmt(f),
+            Self::Pvc(place) => place.fmt(f),
             Self::Bucket { bucket, key } => write!(f, "{bucket}/{key}"),
             Self::Snapshot(name) => write!(f, "volumesnapshot/{name}"),
         }
     }
 }
 
-impl fmt::Display for OperatorObject {
+impl fmt::Display for OperatorBackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.kind.name().to_lowercase(), self.name)
+        write!(f, "{}/{}", self.kind.kind_name().to_lowercase(), self.name)
     }
 }
 
@@ -278,92 +294,14 @@ impl fmt::Display for Bucket {
     }
 }
 
-impl fmt::Display for OnClaim {
+impl fmt::Display for PvcPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "pvc/{}", self.claim)?;
-        self.file
+        self.path
             .as_ref()
             .map_or(Ok(()), |file| write!(f, "/{file}"))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn place(text: &str) -> Place {
-        Place::parse(text.into()).unwrap()
-    }
-
-    #[test]
-    fn a_folder_or_the_name_of_a_file_comes_before_an_object_of_the_operator() {
-        let is_object = |text: &str, has_folder: bool| {
-            let is_folder = |folder: &Path| has_folder && folder == Path::new("backup");
-            let parsed = Destination::parse(text.into(), is_folder).unwrap();
-            matches!(parsed, Destination::Object(..))
-        };
-        assert!(is_object("backup/nightly", false) && is_object("physicalbackup/v1.2", true));
-        assert!(is_object("backup.k8s.mariadb.com/nightly", true));
-        assert!(!is_object("backup/nightly", true));
-        for file in [
-            "backup/db.sql",
-            "backup/db.sql.gz",
-            "backup/",
-            "backup/a/b",
-            "./backup/db",
-        ] {
-            assert!(!is_object(file, false), "{file}");
-        }
-    }
-
-    #[test]
-    fn a_place_is_shown_as_it_was_written() {
-        for text in ["db.sql", "./pvc/db.sql", "pvc", "/pvc/backups/x", "c://x"] {
-            assert_eq!(place(text), Place::Local(text.into()));
-        }
-        for text in [
-            "pvc/backups",
-            "pvc/backups/shop 1.sql",
-            "pvc/backups/a/b",
-            "pvc/backups/a/",
-            "s3://a.b/c/",
-            "gs://a/b",
-            "az://a/b",
-        ] {
-            assert!(!matches!(place(text), Place::Local(_)), "{text}");
-            assert_eq!(place(text).to_string(), text);
-        }
-    }
-
-    #[test]
-    fn a_path_cannot_leave_its_volume_or_replace_a_description() {
-        for text in [
-            "pvc/",
-            "pvc/Backups",
-            "pvc/backups//x",
-            "pvc/backups/../x",
-            "pvc/backups/a/../../x",
-            "pvc/b/x.json",
-            "pvc/b/-rf",
-            "s3://",
-            "s3://a@b/c",
-            "gs://a/b.json",
-            "ftp://a/b",
-        ] {
-            assert!(Place::parse(text.into()).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn files_are_named_within_folders() {
-        for folder in ["pvc/b", "pvc/b/a", "s3://b/a", "s3://b"] {
-            let file = format!("{folder}/x");
-            assert_eq!(place(folder).join("x").to_string(), file);
-            assert_eq!(place(&format!("{folder}/")).join("x").to_string(), file);
-        }
-        assert_eq!(
-            place("s3://b/a/backup.2026-12-24T03:00:00Z.sql").local_name(),
-            "backup.2026-12-24T03-00-00Z.sql"
-        );
-    }
-}
+mod tests;

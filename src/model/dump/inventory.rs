@@ -4,13 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::backup::{SCRATCH_PREFIX, is_database_name, is_own};
+use crate::model::backup::{SCRATCH_DATABASE_PREFIX, is_builtin_database, is_database_name};
 
-use super::meaning::{Account, Creation, Meaning, ObjectKind, ObjectName, RowChange};
+use super::meaning::{
+    Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
+};
 use super::tokens::{Token, Tokens};
 use super::values::InsertedRows;
-use super::versioning::RowEnd;
-use super::{DumpError, DumpReader, Location, Statement};
+use super::versioning::RowEndColumn;
+use super::{DumpError, DumpLocation, DumpReader, DumpStatement};
 
 /// The accounts that every server has for itself.
 const INTERNAL_USERS: [&str; 6] = [
@@ -22,8 +24,8 @@ const INTERNAL_USERS: [&str; 6] = [
     "mariadb_dump_import_role",
 ];
 
-/// The tables of the `mysql` database with routines and accounts. All others belong to the server
-/// of the dump.
+/// The tables of the `mysql` database that hold routines and accounts. Its other tables are
+/// specific to the server that was dumped.
 pub const SYSTEM_TABLES: [&str; 8] = [
     "proc",
     "global_priv",
@@ -35,7 +37,8 @@ pub const SYSTEM_TABLES: [&str; 8] = [
     "roles_mapping",
 ];
 
-/// An object of a database. Names that a server compares without case are in lower case.
+/// Identifies an object within a database. Names that a server compares case-insensitively are in
+/// lower case.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct ObjectKey {
     pub kind: ObjectKind,
@@ -58,27 +61,28 @@ impl ObjectKey {
     }
 }
 
+/// What a dump contains and does, as found by reading it once.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Inventory {
-    /// By name; the empty one stands for statements before any `USE`.
+pub struct DumpInventory {
+    /// The databases by name. The empty name stands for statements before any `USE`.
     pub databases: BTreeMap<String, DumpedDatabase>,
     /// Every statement that is not about rows, and whether rows of its table precede it.
-    pub definitions: Vec<(Statement, bool)>,
-    /// The accounts and roles that it has, and how it stores each.
+    pub definitions: Vec<(DumpStatement, bool)>,
+    /// The accounts and roles in the dump, and the form in which it stores each.
     pub accounts: BTreeMap<Account, AccountForm>,
-    /// It has rows of `mysql.proc`: routines, in a dump of all databases.
+    /// The dump has rows of `mysql.proc`, which is how a dump of all databases stores routines.
     pub has_routine_rows: bool,
-    pub largest_statement: usize,
+    pub largest_statement_bytes: usize,
     /// The result depends on the order in which tables are filled.
-    pub needs_order: bool,
+    pub depends_on_load_order: bool,
     /// The first statement whose effect cannot be confined to a copy of its database.
-    pub unconfined: Option<Location>,
-    /// The first `LOAD DATA`.
-    pub loads_file: Option<Location>,
-    pub is_of_mariadb_dump: bool,
-    /// No file was read: only the databases are known.
+    pub first_unconfined_statement: Option<DumpLocation>,
+    /// The location of the first `LOAD DATA` statement.
+    pub first_load_data: Option<DumpLocation>,
+    pub is_from_mariadb_dump: bool,
+    /// No file was read, so only the names of the databases are known.
     pub is_forecast: bool,
-    /// Statements precede the first that names a database.
+    /// Some statements come before the first one that names a database.
     pub uses_default_database: bool,
 }
 
@@ -100,7 +104,8 @@ pub struct DumpedDatabase {
 }
 
 impl DumpedDatabase {
-    /// Whether the file ends with a view of this name. Dumps create a table in its place first.
+    /// Whether a view of this name exists at the end of the file. Dumps first create a table in its
+    /// place.
     #[must_use]
     pub fn has_view(&self, name: &str) -> bool {
         self.objects
@@ -111,57 +116,57 @@ impl DumpedDatabase {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DumpedObject {
-    /// The file drops it, or creates it without `IF NOT EXISTS`.
+    /// The file drops the object, or creates it without `IF NOT EXISTS`.
     pub is_replaced: bool,
-    /// The file creates it, and does not drop it afterwards.
+    /// The file creates the object, and does not drop it afterwards.
     pub is_created: bool,
-    /// The table of a trigger.
-    pub table: Option<String>,
+    /// For a trigger, the table that it is defined on.
+    pub trigger_table: Option<String>,
     /// A function that a server with a binary log accepts only with
     /// `log_bin_trust_function_creators`.
-    pub needs_trust: bool,
+    pub needs_trusted_creators: bool,
     pub rows: TableRows,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TableRows {
-    /// The size of its `INSERT` statements.
-    pub bytes: u64,
+    /// The total size of the table's `INSERT` statements.
+    pub insert_bytes: u64,
     /// The file changes or deletes rows, or alters the table.
     pub is_modified: bool,
     is_altered_after_rows: bool,
-    /// In lower case. `None`: the default of the server.
+    /// The storage engine, in lower case. `None` for the server's default.
     pub engine: Option<String>,
     pub has_primary_key: bool,
     /// The column with the end of each row's period, if the table is system-versioned.
-    pub row_end: Option<RowEnd>,
+    pub row_end: Option<RowEndColumn>,
 }
 
 /// Whether a database of a dump belongs to users, and not to the server.
 #[must_use]
 pub fn is_user_database(name: &str) -> bool {
-    !is_own(name) && is_database_name(name) && !name.starts_with(SCRATCH_PREFIX)
+    !is_builtin_database(name)
+        && is_database_name(name)
+        && !name.starts_with(SCRATCH_DATABASE_PREFIX)
 }
 
-impl Inventory {
-    /// Reads a dump to its end.
-    ///
-    /// # Errors
-    /// It cannot be read, or is incomplete.
+impl DumpInventory {
+    /// Reads a dump to its end. Fails if it cannot be read or is incomplete.
     pub fn scan(mut reader: DumpReader) -> Result<Self, DumpError> {
-        let mut scan = Scan::default();
+        let mut builder = InventoryBuilder::default();
         while let Some(statement) = reader.next() {
             let statement = statement?;
-            if runs_into_next(&statement) {
+            if lacks_delimiter(&statement) {
                 return Err(DumpError::MissingDelimiter(statement.location));
             }
-            scan.is_in_default_database = !reader.has_named_database();
-            scan.add(statement);
+            builder.is_in_default_database = !reader.has_named_database();
+            builder.add_statement(statement);
         }
 
-        let mut inventory = scan.inventory;
-        inventory.is_of_mariadb_dump = reader.is_of_mariadb_dump();
-        inventory.needs_order |= scan.has_foreign_keys_before_rows && !scan.disables_foreign_keys;
+        let mut inventory = builder.inventory;
+        inventory.is_from_mariadb_dump = reader.is_from_mariadb_dump();
+        inventory.depends_on_load_order |=
+            builder.has_foreign_keys_before_rows && !builder.disables_foreign_keys;
         inventory
             .accounts
             .retain(|account, _| !INTERNAL_USERS.contains(&account.user.as_str()));
@@ -175,8 +180,8 @@ impl Inventory {
 }
 
 #[derive(Default)]
-struct Scan {
-    inventory: Inventory,
+struct InventoryBuilder {
+    inventory: DumpInventory,
     is_in_default_database: bool,
     /// Database and name of the tables that have a trigger so far.
     triggered_tables: BTreeSet<(String, String)>,
@@ -185,69 +190,81 @@ struct Scan {
     disables_foreign_keys: bool,
 }
 
-impl Scan {
-    fn add(&mut self, statement: Statement) {
-        let largest = &mut self.inventory.largest_statement;
+impl InventoryBuilder {
+    fn add_statement(&mut self, statement: DumpStatement) {
+        let largest = &mut self.inventory.largest_statement_bytes;
         *largest = statement.text.len().max(*largest);
 
         let mut follows_rows = false;
         match &statement.meaning {
-            Meaning::Rows { table, change } => return self.add_rows(&statement, table, *change),
-            Meaning::Nothing | Meaning::Use(_) | Meaning::TransactionControl => return,
-            Meaning::Administration | Meaning::AlterDatabase { .. } => {}
-            Meaning::Set(_) | Meaning::Query => self.add_session_statement(&statement),
-            Meaning::CreateDatabase {
+            StatementMeaning::ChangeRows { table, change } => {
+                return self.add_rows(&statement, table, *change);
+            }
+            StatementMeaning::Nothing
+            | StatementMeaning::Use(_)
+            | StatementMeaning::TransactionControl => return,
+            StatementMeaning::Administration | StatementMeaning::AlterDatabase { .. } => {}
+            StatementMeaning::Set(_) | StatementMeaning::Query => {
+                self.add_session_statement(&statement);
+            }
+            StatementMeaning::CreateDatabase {
                 name, or_replace, ..
             } => {
                 if *or_replace {
                     self.drop_database(&statement, name);
                 }
-                if let Some(database) = self.database(name) {
+                if let Some(database) = self.database_entry(name) {
                     database.is_created = true;
                 }
             }
-            Meaning::DropDatabase(name) => self.drop_database(&statement, name),
-            Meaning::Create(creation) => self.add_creation(&statement, creation),
-            Meaning::Drop { kind, names } => {
+            StatementMeaning::DropDatabase(name) => self.drop_database(&statement, name),
+            StatementMeaning::Create(creation) => self.add_creation(&statement, creation),
+            StatementMeaning::Drop { kind, names } => {
                 for name in names {
                     self.add_drop(&statement, *kind, name);
                 }
             }
-            Meaning::AlterTable(table) => {
-                self.has_foreign_keys |= mentions(&statement, "REFERENCES");
-                if let Some(object) = self.object(&statement, ObjectKind::Table, table) {
-                    follows_rows = object.rows.bytes > 0;
+            StatementMeaning::AlterTable(table) => {
+                self.has_foreign_keys |= contains_token(&statement, "REFERENCES");
+                if let Some(object) = self.object_entry(&statement, ObjectKind::Table, table) {
+                    follows_rows = object.rows.insert_bytes > 0;
                     object.rows.is_altered_after_rows |= follows_rows;
                     object.rows.is_modified = true;
                     // The rows must not be loaded in another engine than the file expects.
-                    if mentions(&statement, "ENGINE") {
+                    if contains_token(&statement, "ENGINE") {
                         object.rows.has_primary_key = false;
                     }
                 }
             }
-            Meaning::Accounts { subjects, creates } => {
-                let created = subjects.iter().filter(|_| *creates).cloned();
+            StatementMeaning::ChangeAccounts {
+                accounts,
+                is_creation,
+            } => {
+                let created = accounts.iter().filter(|_| *is_creation).cloned();
                 let accounts = created.map(|account| (account, AccountForm::Statement));
                 self.inventory.accounts.extend(accounts);
             }
-            Meaning::LoadFile => {
+            StatementMeaning::LoadFile => {
                 self.inventory
-                    .loads_file
+                    .first_load_data
                     .get_or_insert(statement.location.clone());
             }
-            Meaning::Other if is_user_database(&statement.database) => {
+            StatementMeaning::Other if is_user_database(&statement.database) => {
                 self.mark_unconfined(&statement);
             }
-            Meaning::Other => return,
+            StatementMeaning::Other => return,
         }
+
         self.inventory.definitions.push((statement, follows_rows));
     }
 
-    fn add_session_statement(&mut self, statement: &Statement) {
-        let is_set = matches!(statement.meaning, Meaning::Set(_));
-        let keeps_result = is_set || mentions(statement, "INTO") || mentions(statement, "@");
-        self.inventory.needs_order |=
-            keeps_result && mentions(statement, "FROM") && is_user_database(&statement.database);
+    fn add_session_statement(&mut self, statement: &DumpStatement) {
+        let is_set = matches!(statement.meaning, StatementMeaning::Set(_));
+        let stores_result =
+            is_set || contains_token(statement, "INTO") || contains_token(statement, "@");
+        self.inventory.depends_on_load_order |= stores_result
+            && contains_token(statement, "FROM")
+            && is_user_database(&statement.database);
 
         let mut tokens = statement.tokens();
         while tokens.skip_past(&["foreign_key_checks"]).is_some() {
@@ -255,7 +272,7 @@ impl Scan {
         }
     }
 
-    fn add_rows(&mut self, statement: &Statement, table: &ObjectName, change: RowChange) {
+    fn add_rows(&mut self, statement: &DumpStatement, table: &ObjectName, change: RowChange) {
         let database = statement.database_of(table);
         if database == "mysql" && change != RowChange::SwitchKeys {
             return self.add_system_rows(statement, table);
@@ -264,22 +281,23 @@ impl Scan {
         let has_trigger = self
             .triggered_tables
             .contains(&(database.to_owned(), table.name.clone()));
-        let Some(object) = self.object(statement, ObjectKind::Table, table) else {
+        let Some(object) = self.object_entry(statement, ObjectKind::Table, table) else {
             return;
         };
         if change == RowChange::SwitchKeys {
             return;
         }
 
-        object.rows.bytes += statement.text.len() as u64;
+        object.rows.insert_bytes += statement.text.len() as u64;
         object.rows.is_modified |= change != RowChange::Insert;
-        let is_late = object.rows.is_altered_after_rows;
-        self.inventory.needs_order |= has_trigger || is_late || change == RowChange::Computed;
+        let is_altered_after_rows = object.rows.is_altered_after_rows;
+        self.inventory.depends_on_load_order |=
+            has_trigger || is_altered_after_rows || change == RowChange::Computed;
         self.has_foreign_keys_before_rows |= self.has_foreign_keys;
     }
 
-    fn add_system_rows(&mut self, statement: &Statement, table: &ObjectName) {
-        let text = |span: &std::ops::Range<usize>| {
+    fn add_system_rows(&mut self, statement: &DumpStatement, table: &ObjectName) {
+        let unquoted_value = |span: &std::ops::Range<usize>| {
             let token = Tokens::new(&statement.text[span.clone()], statement.quoting).last();
             token.as_ref().map(Token::unquoted)
         };
@@ -287,8 +305,8 @@ impl Scan {
             "global_priv" => AccountForm::Row,
             "user" => AccountForm::ForeignRow,
             "proc" => {
-                let mut databases =
-                    InsertedRows::new(statement, table).filter_map(|row| text(row.first()?));
+                let mut databases = InsertedRows::new(statement, table)
+                    .filter_map(|row| unquoted_value(row.first()?));
                 self.inventory.has_routine_rows |= databases.any(|name| is_user_database(&name));
                 return;
             }
@@ -297,7 +315,7 @@ impl Scan {
 
         for row in InsertedRows::new(statement, table) {
             if let [host, user, ..] = &row[..]
-                && let (Some(host), Some(user)) = (text(host), text(user))
+                && let (Some(host), Some(user)) = (unquoted_value(host), unquoted_value(user))
             {
                 self.inventory
                     .accounts
@@ -307,40 +325,47 @@ impl Scan {
         }
     }
 
-    fn add_creation(&mut self, statement: &Statement, creation: &Creation) {
-        if let Some(table) = &creation.table {
+    fn add_creation(&mut self, statement: &DumpStatement, creation: &CreateStatement) {
+        if let Some(table) = &creation.trigger_table {
             let database = statement.database_of(&creation.name).to_owned();
             self.triggered_tables.insert((database, table.name.clone()));
         }
-        let Some(object) = self.object(statement, creation.kind, &creation.name) else {
+        let Some(object) = self.object_entry(statement, creation.kind, &creation.name) else {
             return;
         };
 
-        let is_repeated = object.rows.bytes > 0;
+        let is_repeated = object.rows.insert_bytes > 0;
         object.is_replaced |= !creation.if_not_exists;
         object.is_created = true;
-        object.table = creation.table.as_ref().map(|table| table.name.clone());
+        object.trigger_table = creation
+            .trigger_table
+            .as_ref()
+            .map(|table| table.name.clone());
+
         match creation.kind {
-            ObjectKind::Function => object.needs_trust = needs_trust(statement.tokens()),
+            ObjectKind::Function => {
+                object.needs_trusted_creators = needs_trusted_creators(statement.tokens());
+            }
             ObjectKind::Table => {
-                describe_table(statement, &mut object.rows);
-                self.has_foreign_keys |= mentions(statement, "REFERENCES");
-                self.inventory.needs_order |= is_repeated || mentions(statement, "SELECT");
+                record_table_properties(statement, &mut object.rows);
+                self.has_foreign_keys |= contains_token(statement, "REFERENCES");
+                self.inventory.depends_on_load_order |=
+                    is_repeated || contains_token(statement, "SELECT");
             }
             _ => {}
         }
     }
 
-    fn add_drop(&mut self, statement: &Statement, kind: ObjectKind, name: &ObjectName) {
-        if let Some(object) = self.object(statement, kind, name) {
+    fn add_drop(&mut self, statement: &DumpStatement, kind: ObjectKind, name: &ObjectName) {
+        if let Some(object) = self.object_entry(statement, kind, name) {
             object.is_replaced = true;
             object.is_created = false;
-            self.inventory.needs_order |= object.rows.bytes > 0;
+            self.inventory.depends_on_load_order |= object.rows.insert_bytes > 0;
         }
     }
 
-    fn drop_database(&mut self, statement: &Statement, name: &str) {
-        let Some(database) = self.database(name) else {
+    fn drop_database(&mut self, statement: &DumpStatement, name: &str) {
+        let Some(database) = self.database_entry(name) else {
             return;
         };
         database.is_dropped = true;
@@ -350,26 +375,27 @@ impl Scan {
         }
     }
 
-    fn mark_unconfined(&mut self, statement: &Statement) {
+    fn mark_unconfined(&mut self, statement: &DumpStatement) {
         self.inventory
-            .unconfined
+            .first_unconfined_statement
             .get_or_insert(statement.location.clone());
     }
 
-    /// `None`: it belongs to the server.
-    fn database(&mut self, name: &str) -> Option<&mut DumpedDatabase> {
+    /// The entry for a user database, created if necessary. `None` if the database belongs to the
+    /// server.
+    fn database_entry(&mut self, name: &str) -> Option<&mut DumpedDatabase> {
         is_user_database(name).then(|| self.inventory.databases.entry(name.to_owned()).or_default())
     }
 
-    fn object(
+    fn object_entry(
         &mut self,
-        statement: &Statement,
+        statement: &DumpStatement,
         kind: ObjectKind,
         name: &ObjectName,
     ) -> Option<&mut DumpedObject> {
         self.inventory.uses_default_database |=
             self.is_in_default_database && name.database.is_none();
-        let database = self.database(statement.database_of(name))?;
+        let database = self.database_entry(statement.database_of(name))?;
         Some(
             database
                 .objects
@@ -379,19 +405,19 @@ impl Scan {
     }
 }
 
-/// Whether a statement that a restore does not send as it is contains the beginning of another one.
-/// No server would report that.
-fn runs_into_next(statement: &Statement) -> bool {
+/// Whether a statement that a restore does not send unchanged contains the beginning of another
+/// statement. No server would report the missing delimiter, because none sees the original text.
+fn lacks_delimiter(statement: &DumpStatement) -> bool {
     let is_rewritten = matches!(
         statement.meaning,
-        Meaning::Use(_)
-            | Meaning::TransactionControl
-            | Meaning::Administration
-            | Meaning::Query
-            | Meaning::CreateDatabase { .. }
-            | Meaning::DropDatabase(_)
-            | Meaning::Drop { .. }
-            | Meaning::Rows {
+        StatementMeaning::Use(_)
+            | StatementMeaning::TransactionControl
+            | StatementMeaning::Administration
+            | StatementMeaning::Query
+            | StatementMeaning::CreateDatabase { .. }
+            | StatementMeaning::DropDatabase(_)
+            | StatementMeaning::Drop { .. }
+            | StatementMeaning::ChangeRows {
                 change: RowChange::SwitchKeys,
                 ..
             }
@@ -415,17 +441,17 @@ fn runs_into_next(statement: &Statement) -> bool {
     false
 }
 
-fn mentions(statement: &Statement, word: &str) -> bool {
+fn contains_token(statement: &DumpStatement, word: &str) -> bool {
     statement.tokens().any(|token| token.is(word))
 }
 
-fn describe_table(creation: &Statement, rows: &mut TableRows) {
-    rows.row_end = RowEnd::of_table(creation);
-    rows.has_primary_key = mentions(creation, "PRIMARY");
+fn record_table_properties(creation: &DumpStatement, rows: &mut TableRows) {
+    rows.row_end = RowEndColumn::from_create_table(creation);
+    rows.has_primary_key = contains_token(creation, "PRIMARY");
 
     let mut tokens = creation.tokens();
     tokens.skip_past(&["("]);
-    while tokens.list_element().is_some() && tokens.accept(&[","]) {}
+    while tokens.skip_list_element().is_some() && tokens.accept(&[","]) {}
     if tokens.skip_past(&["ENGINE"]).is_some() {
         tokens.accept(&["="]);
         rows.engine = tokens.next().map(|name| name.unquoted().to_lowercase());
@@ -433,7 +459,7 @@ fn describe_table(creation: &Statement, rows: &mut TableRows) {
 }
 
 /// Whether a function is declared neither `DETERMINISTIC` nor `NO SQL` nor `READS SQL DATA`.
-fn needs_trust(mut tokens: Tokens<'_>) -> bool {
+fn needs_trusted_creators(mut tokens: Tokens<'_>) -> bool {
     while let Some(word) = tokens.skip_past(&["NOT", "DETERMINISTIC", "NO", "READS", "BEGIN"]) {
         if word.is("NOT") {
             tokens.next();

@@ -7,52 +7,53 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::sql::Quoting;
 
-use super::Statement;
+use super::DumpStatement;
 use super::tokens::{Token, TokenKind, Tokens};
 
 /// The beginning of Percona's statements that switch the bulk load of RocksDB.
-const ROCKSDB_SWITCH: &[u8] = b"/*!50112 ";
+const ROCKSDB_BULK_LOAD_PREFIX: &[u8] = b"/*!50112 ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Meaning {
-    /// The server ignores all of it.
+pub enum StatementMeaning {
+    /// A statement that the server ignores completely.
     Nothing,
     Use(String),
     Set(Vec<Assignment>),
     /// `BEGIN`, `COMMIT`, `LOCK TABLES` and the like.
     TransactionControl,
-    /// It changes the server and no database: `CHANGE MASTER`, `FLUSH`, `INSTALL PLUGIN`.
+    /// A statement that changes the server but no database: `CHANGE MASTER`, `FLUSH`, `INSTALL
+    /// PLUGIN`.
     Administration,
     /// `SELECT`, `SHOW` and the like.
     Query,
     CreateDatabase {
         name: String,
-        /// Of the name.
-        span: Range<usize>,
+        /// The position of the database name in the statement.
+        name_span: Range<usize>,
         or_replace: bool,
     },
     AlterDatabase {
-        /// `None`: the current one.
+        /// `None` for the current database.
         name: Option<String>,
-        /// Of the name, or the place for one.
-        span: Range<usize>,
+        /// The position of the database name in the statement, or where it would be inserted.
+        name_span: Range<usize>,
     },
     DropDatabase(String),
-    Create(Creation),
+    Create(CreateStatement),
     Drop {
         kind: ObjectKind,
         names: Vec<ObjectName>,
     },
     /// `ALTER TABLE`, `CREATE INDEX`, `TRUNCATE`, `ANALYZE TABLE` and the like.
     AlterTable(ObjectName),
-    Rows {
+    ChangeRows {
         table: ObjectName,
         change: RowChange,
     },
-    /// It creates, changes or drops these accounts or roles, or their privileges.
-    Accounts {
-        subjects: Vec<Account>,
-        creates: bool,
+    /// A statement that creates, changes or drops these accounts or roles, or their privileges.
+    ChangeAccounts {
+        accounts: Vec<Account>,
+        is_creation: bool,
     },
     /// `LOAD DATA` or `LOAD XML`.
     LoadFile,
@@ -60,10 +61,10 @@ pub enum Meaning {
     Other,
 }
 
-impl Meaning {
+impl StatementMeaning {
     /// Converts the names of databases, tables and views to lower case.
-    pub(super) fn fold_names(&mut self) {
-        let fold = |kind: ObjectKind, object: &mut ObjectName| {
+    pub(super) fn lowercase_names(&mut self) {
+        let lowercase = |kind: ObjectKind, object: &mut ObjectName| {
             object.database = object.database.as_deref().map(str::to_lowercase);
             if kind != ObjectKind::Trigger {
                 object.name = object.name.to_lowercase();
@@ -76,13 +77,19 @@ impl Meaning {
             }
             | Self::DropDatabase(name) => *name = name.to_lowercase(),
             Self::Create(creation) => {
-                fold(creation.kind, &mut creation.name);
-                if let Some(table) = &mut creation.table {
-                    fold(ObjectKind::Table, table);
+                lowercase(creation.kind, &mut creation.name);
+                if let Some(table) = &mut creation.trigger_table {
+                    lowercase(ObjectKind::Table, table);
                 }
             }
-            Self::Drop { kind, names } => names.iter_mut().for_each(|name| fold(*kind, name)),
-            Self::AlterTable(table) | Self::Rows { table, .. } => fold(ObjectKind::Table, table),
+            Self::Drop { kind, names } => {
+                for name in names {
+                    lowercase(*kind, name);
+                }
+            }
+            Self::AlterTable(table) | Self::ChangeRows { table, .. } => {
+                lowercase(ObjectKind::Table, table);
+            }
             _ => {}
         }
     }
@@ -96,14 +103,14 @@ pub enum RowChange {
     Overwrite,
     /// `DISABLE KEYS` or `ENABLE KEYS`.
     SwitchKeys,
-    /// It may read tables: `UPDATE`, `DELETE`, `INSERT … SELECT`.
+    /// A change that may read tables: `UPDATE`, `DELETE`, `INSERT … SELECT`.
     Computed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ObjectKind {
-    /// Also a sequence.
+    /// A table or a sequence.
     Table,
     Function,
     Procedure,
@@ -152,10 +159,10 @@ impl ObjectKind {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectName {
-    /// `None`: the current one.
+    /// `None` for the current database.
     pub database: Option<String>,
     pub name: String,
-    /// Of both parts.
+    /// The position of the whole name in the statement, including the database.
     pub span: Range<usize>,
 }
 
@@ -170,6 +177,7 @@ impl ObjectName {
                 span: first.span(),
             });
         }
+
         let second = tokens.next().filter(Token::is_identifier)?;
         Some(Self {
             database: Some(first.unquoted()),
@@ -181,30 +189,36 @@ impl ObjectName {
 
 /// A `CREATE` statement of an object in a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Creation {
+pub struct CreateStatement {
     pub kind: ObjectKind,
     pub name: ObjectName,
     pub or_replace: bool,
     pub if_not_exists: bool,
     /// The account after `DEFINER =`, and the span of that whole clause.
     pub definer: Option<(Account, Range<usize>)>,
-    /// The table of a trigger.
-    pub table: Option<ObjectName>,
+    /// For a trigger, the table that it is defined on.
+    pub trigger_table: Option<ObjectName>,
 }
 
 /// A user, or a role.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Account {
     pub user: String,
-    /// Empty for a role.
+    /// The host part of a user; empty for a role.
     pub host: String,
 }
 
 impl Account {
-    /// Consumes `user@host` or `role`, and also returns where it ends.
+    /// Consumes `user@host` or `role`, and also returns the offset at which it ends.
     fn parse(tokens: &mut Tokens<'_>) -> Option<(Self, usize)> {
-        let user = tokens.next().filter(|it| it.kind != TokenKind::Symbol)?;
-        let host = tokens.accept(&["@"]).then(|| tokens.next()).flatten();
+        let user = tokens
+            .next()
+            .filter(|token| token.kind != TokenKind::Symbol)?;
+        let host = if tokens.accept(&["@"]) {
+            tokens.next()
+        } else {
+            None
+        };
         let account = Self {
             user: user.unquoted(),
             host: host.map_or_else(String::new, |host| host.unquoted().to_lowercase()),
@@ -225,20 +239,20 @@ impl fmt::Display for Account {
 /// One element of a `SET` statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    pub variable: Variable,
+    pub variable: AssignedVariable,
     pub span: Range<usize>,
 }
 
-/// Names are in lower case.
+/// The variable that a `SET` statement assigns. Names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Variable {
+pub enum AssignedVariable {
     User(String),
-    /// Also the `NAMES` of `SET NAMES`.
+    /// A session variable, or the `NAMES` of `SET NAMES`.
     Session(String),
     Global(String),
 }
 
-impl Variable {
+impl AssignedVariable {
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -249,36 +263,41 @@ impl Variable {
 
 impl Assignment {
     /// The tokens after the equals sign.
-    pub fn value<'a>(&self, statement: &'a Statement) -> impl Iterator<Item = Token<'a>> {
+    pub fn value_tokens<'a>(
+        &self,
+        statement: &'a DumpStatement,
+    ) -> impl Iterator<Item = Token<'a>> {
         let mut tokens = Tokens::new(&statement.text[self.span.clone()], statement.quoting);
         tokens.skip_past(&["="]);
         tokens
     }
 }
 
-/// Whether a statement that begins so may have a body with semicolons.
+/// Whether a statement with this beginning may have a body with semicolons.
 pub(super) fn can_contain_statements(beginning: &[u8], quoting: Quoting) -> bool {
-    match classify(beginning, quoting) {
-        Meaning::Create(creation) => creation.kind != ObjectKind::Table,
-        Meaning::Other | Meaning::Nothing => true,
+    match classify_statement(beginning, quoting) {
+        StatementMeaning::Create(creation) => creation.kind != ObjectKind::Table,
+        StatementMeaning::Other | StatementMeaning::Nothing => true,
         _ => false,
     }
 }
 
-pub(super) fn classify(text: &[u8], quoting: Quoting) -> Meaning {
+pub(super) fn classify_statement(text: &[u8], quoting: Quoting) -> StatementMeaning {
     let mut tokens = Tokens::new(text, quoting);
     let Some(verb) = tokens.next() else {
-        return Meaning::Nothing;
+        return StatementMeaning::Nothing;
     };
-    if text.starts_with(ROCKSDB_SWITCH) {
-        return Meaning::Nothing;
+    if text.starts_with(ROCKSDB_BULK_LOAD_PREFIX) {
+        return StatementMeaning::Nothing;
     }
 
     let tokens = &mut tokens;
     let meaning = match verb.unquoted().to_ascii_uppercase().as_str() {
         "INSERT" | "REPLACE" => parse_insert(tokens, verb, text),
         "SET" => parse_set(tokens),
-        "USE" => tokens.next().map(|name| Meaning::Use(name.unquoted())),
+        "USE" => tokens
+            .next()
+            .map(|name| StatementMeaning::Use(name.unquoted())),
         "CREATE" => parse_create(tokens),
         "DROP" => parse_drop(tokens),
         "ALTER" => parse_alter(tokens),
@@ -286,32 +305,34 @@ pub(super) fn classify(text: &[u8], quoting: Quoting) -> Meaning {
         "TRUNCATE" | "ANALYZE" | "OPTIMIZE" => {
             tokens.accept_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
             tokens.accept(&["TABLE"]);
-            ObjectName::parse(tokens).map(Meaning::AlterTable)
+            ObjectName::parse(tokens).map(StatementMeaning::AlterTable)
         }
         "DO" | "SELECT" if tokens.accept(&["SETVAL", "("]) => {
-            ObjectName::parse(tokens).map(|table| Meaning::Rows {
+            ObjectName::parse(tokens).map(|table| StatementMeaning::ChangeRows {
                 table,
                 change: RowChange::Overwrite,
             })
         }
         "SELECT" | "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "CHECK" | "CHECKSUM" => {
-            Some(Meaning::Query)
+            Some(StatementMeaning::Query)
         }
         "GRANT" | "REVOKE" => tokens
             .skip_past(&["TO", "FROM"])
             .map(|_| parse_accounts(tokens, false)),
-        "BEGIN" if tokens.clone().all(|word| word.is("WORK")) => Some(Meaning::TransactionControl),
-        "START" if tokens.accept(&["TRANSACTION"]) => Some(Meaning::TransactionControl),
-        "COMMIT" | "LOCK" | "UNLOCK" => Some(Meaning::TransactionControl),
+        "BEGIN" if tokens.clone().all(|word| word.is("WORK")) => {
+            Some(StatementMeaning::TransactionControl)
+        }
+        "START" if tokens.accept(&["TRANSACTION"]) => Some(StatementMeaning::TransactionControl),
+        "COMMIT" | "LOCK" | "UNLOCK" => Some(StatementMeaning::TransactionControl),
         "CHANGE" | "START" | "STOP" | "RESET" | "FLUSH" | "PURGE" | "INSTALL" | "UNINSTALL"
-        | "SHUTDOWN" | "KILL" => Some(Meaning::Administration),
-        "LOAD" => Some(Meaning::LoadFile),
+        | "SHUTDOWN" | "KILL" => Some(StatementMeaning::Administration),
+        "LOAD" => Some(StatementMeaning::LoadFile),
         _ => None,
     };
-    meaning.unwrap_or(Meaning::Other)
+    meaning.unwrap_or(StatementMeaning::Other)
 }
 
-fn parse_insert(tokens: &mut Tokens<'_>, verb: Token<'_>, text: &[u8]) -> Option<Meaning> {
+fn parse_insert(tokens: &mut Tokens<'_>, verb: Token<'_>, text: &[u8]) -> Option<StatementMeaning> {
     while tokens.accept_any(&["INTO", "IGNORE", "DELAYED", "LOW_PRIORITY", "HIGH_PRIORITY"]) {}
     let table = ObjectName::parse(tokens)?;
     if tokens.accept(&["("]) {
@@ -325,42 +346,43 @@ fn parse_insert(tokens: &mut Tokens<'_>, verb: Token<'_>, text: &[u8]) -> Option
     } else {
         RowChange::Insert
     };
-    Some(Meaning::Rows { table, change })
+    Some(StatementMeaning::ChangeRows { table, change })
 }
 
-/// Whether `ON DUPLICATE KEY UPDATE` follows the rows. They are not parsed, to save time.
+/// Whether `ON DUPLICATE KEY UPDATE` follows the rows of an `INSERT`. The rows are not parsed, to
+/// save time.
 fn may_update_duplicates(insert: &[u8]) -> bool {
-    const CLAUSE: &[u8] = b"DUPLICATE KEY";
-    const LONGEST_ASSIGNMENTS: usize = 8 << 10;
+    const DUPLICATE_KEY_CLAUSE: &[u8] = b"DUPLICATE KEY";
+    const MAX_ASSIGNMENTS_BYTES: usize = 8 << 10;
 
-    let tail = &insert[insert.len().saturating_sub(LONGEST_ASSIGNMENTS)..];
+    let tail = &insert[insert.len().saturating_sub(MAX_ASSIGNMENTS_BYTES)..];
     memchr::memchr2_iter(b'D', b'd', tail).any(|start| {
-        tail.get(start..start + CLAUSE.len())
-            .is_some_and(|words| words.eq_ignore_ascii_case(CLAUSE))
+        tail.get(start..start + DUPLICATE_KEY_CLAUSE.len())
+            .is_some_and(|words| words.eq_ignore_ascii_case(DUPLICATE_KEY_CLAUSE))
     })
 }
 
-/// An `UPDATE` or `DELETE` of one table.
-fn parse_update(tokens: &mut Tokens<'_>) -> Option<Meaning> {
+/// Parses an `UPDATE` or `DELETE` of a single table.
+fn parse_update(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     while tokens.accept_any(&["FROM", "IGNORE", "LOW_PRIORITY", "QUICK"]) {}
     let table = ObjectName::parse(tokens)?;
 
     let is_single = tokens
         .next()
         .is_none_or(|next| next.is_any(&["SET", "WHERE", "ORDER", "LIMIT"]));
-    is_single.then_some(Meaning::Rows {
+    is_single.then_some(StatementMeaning::ChangeRows {
         table,
         change: RowChange::Computed,
     })
 }
 
-fn parse_set(tokens: &mut Tokens<'_>) -> Option<Meaning> {
+fn parse_set(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     if tokens.accept(&["PASSWORD"]) || tokens.accept(&["DEFAULT", "ROLE"]) {
         tokens.skip_past(&["FOR"]);
         return Some(parse_accounts(tokens, false));
     }
     if tokens.accept(&["ROLE"]) {
-        return Some(Meaning::Nothing);
+        return Some(StatementMeaning::Nothing);
     }
     if tokens.accept(&["STATEMENT"]) {
         return None;
@@ -370,47 +392,50 @@ fn parse_set(tokens: &mut Tokens<'_>) -> Option<Meaning> {
     let mut is_global = false;
     loop {
         let variable = parse_variable(&mut tokens.clone(), &mut is_global)?;
-        let span = tokens.list_element()?;
+        let span = tokens.skip_list_element()?;
         assignments.push(Assignment { variable, span });
         if !tokens.accept(&[","]) {
-            return Some(Meaning::Set(assignments));
+            return Some(StatementMeaning::Set(assignments));
         }
     }
 }
 
-/// `is_global`: the last scope keyword, which also applies to the variables after it.
-fn parse_variable(tokens: &mut Tokens<'_>, is_global: &mut bool) -> Option<Variable> {
+/// Parses the variable of one assignment. `is_global` holds the last scope keyword, which also
+/// applies to the variables after it.
+fn parse_variable(tokens: &mut Tokens<'_>, is_global: &mut bool) -> Option<AssignedVariable> {
     let has_prefix = tokens.accept(&["@", "@"]);
     if !has_prefix && tokens.accept(&["@"]) {
-        return Some(Variable::User(tokens.next()?.unquoted().to_lowercase()));
+        return Some(AssignedVariable::User(
+            tokens.next()?.unquoted().to_lowercase(),
+        ));
     }
 
-    let scope = if tokens.accept_any(&["GLOBAL", "PERSIST"]) {
+    let explicit_is_global = if tokens.accept_any(&["GLOBAL", "PERSIST"]) {
         Some(true)
     } else {
         tokens.accept_any(&["SESSION", "LOCAL"]).then_some(false)
     };
     tokens.accept(&["."]);
     if !has_prefix {
-        *is_global = scope.unwrap_or(*is_global);
+        *is_global = explicit_is_global.unwrap_or(*is_global);
     }
 
     let name = tokens.next()?.unquoted().to_lowercase();
-    Some(if scope.unwrap_or(!has_prefix && *is_global) {
-        Variable::Global(name)
+    Some(if explicit_is_global.unwrap_or(!has_prefix && *is_global) {
+        AssignedVariable::Global(name)
     } else {
-        Variable::Session(name)
+        AssignedVariable::Session(name)
     })
 }
 
-fn parse_create(tokens: &mut Tokens<'_>) -> Option<Meaning> {
+fn parse_create(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     let or_replace = tokens.accept(&["OR", "REPLACE"]);
     if tokens.accept_any(&["DATABASE", "SCHEMA"]) {
         tokens.accept(&["IF", "NOT", "EXISTS"]);
         let name = tokens.next()?;
-        return Some(Meaning::CreateDatabase {
+        return Some(StatementMeaning::CreateDatabase {
             name: name.unquoted(),
-            span: name.span(),
+            name_span: name.span(),
             or_replace,
         });
     }
@@ -419,7 +444,7 @@ fn parse_create(tokens: &mut Tokens<'_>) -> Option<Meaning> {
         return Some(parse_accounts(tokens, true));
     }
     if tokens.accept(&["SERVER"]) {
-        return Some(Meaning::Administration);
+        return Some(StatementMeaning::Administration);
     }
     tokens.accept_any(&["UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR"]);
     if tokens.accept(&["INDEX"]) {
@@ -440,21 +465,22 @@ fn parse_create(tokens: &mut Tokens<'_>) -> Option<Meaning> {
     let name = ObjectName::parse(tokens)?;
     if kind == ObjectKind::Function && tokens.accept(&["RETURNS"]) {
         // A function in a library of the server.
-        return Some(Meaning::Administration);
+        return Some(StatementMeaning::Administration);
     }
-    let table = match kind {
+
+    let trigger_table = match kind {
         ObjectKind::Trigger => tokens
             .skip_past(&["ON"])
             .and_then(|_| ObjectName::parse(tokens)),
         _ => None,
     };
-    Some(Meaning::Create(Creation {
+    Some(StatementMeaning::Create(CreateStatement {
         kind,
         name,
         or_replace,
         if_not_exists,
         definer,
-        table,
+        trigger_table,
     }))
 }
 
@@ -471,15 +497,15 @@ fn parse_definer(tokens: &mut Tokens<'_>) -> Option<(Account, Range<usize>)> {
     Some((account, start..end))
 }
 
-fn parse_index(tokens: &mut Tokens<'_>) -> Option<Meaning> {
+fn parse_index(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     tokens.skip_past(&["ON"])?;
-    ObjectName::parse(tokens).map(Meaning::AlterTable)
+    ObjectName::parse(tokens).map(StatementMeaning::AlterTable)
 }
 
-fn parse_drop(tokens: &mut Tokens<'_>) -> Option<Meaning> {
+fn parse_drop(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     if tokens.accept_any(&["DATABASE", "SCHEMA"]) {
         tokens.accept(&["IF", "EXISTS"]);
-        return Some(Meaning::DropDatabase(tokens.next()?.unquoted()));
+        return Some(StatementMeaning::DropDatabase(tokens.next()?.unquoted()));
     }
     if tokens.accept_any(&["USER", "ROLE"]) {
         tokens.accept(&["IF", "EXISTS"]);
@@ -495,16 +521,16 @@ fn parse_drop(tokens: &mut Tokens<'_>) -> Option<Meaning> {
     while tokens.accept(&[","]) {
         names.push(ObjectName::parse(tokens)?);
     }
-    Some(Meaning::Drop { kind, names })
+    Some(StatementMeaning::Drop { kind, names })
 }
 
-fn parse_alter(tokens: &mut Tokens<'_>) -> Option<Meaning> {
+fn parse_alter(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     if tokens.accept_any(&["DATABASE", "SCHEMA"]) {
         let next = tokens.next()?;
         let is_option = next.is_any(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "COMMENT"]);
-        return Some(Meaning::AlterDatabase {
+        return Some(StatementMeaning::AlterDatabase {
             name: (!is_option).then(|| next.unquoted()),
-            span: next.start..if is_option { next.start } else { next.end() },
+            name_span: next.start..if is_option { next.start } else { next.end() },
         });
     }
     if tokens.accept(&["USER"]) {
@@ -517,27 +543,30 @@ fn parse_alter(tokens: &mut Tokens<'_>) -> Option<Meaning> {
     tokens.accept(&["IF", "EXISTS"]);
     let table = ObjectName::parse(tokens)?;
     if tokens.accept(&["DISABLE", "KEYS"]) || tokens.accept(&["ENABLE", "KEYS"]) {
-        return Some(Meaning::Rows {
+        return Some(StatementMeaning::ChangeRows {
             table,
             change: RowChange::SwitchKeys,
         });
     }
 
-    // These change a second table.
+    // `RENAME` and `… TABLE` clauses change a second table.
     while let Some(word) = tokens.skip_past(&["RENAME", "TABLE"]) {
         if word.is("TABLE") || !tokens.accept_any(&["COLUMN", "INDEX", "KEY"]) {
             return None;
         }
     }
-    Some(Meaning::AlterTable(table))
+    Some(StatementMeaning::AlterTable(table))
 }
 
-/// A list of accounts, each of which may be followed by its authentication.
-fn parse_accounts(tokens: &mut Tokens<'_>, creates: bool) -> Meaning {
-    let mut subjects = Vec::new();
+/// Parses a list of accounts, each of which may be followed by its authentication.
+fn parse_accounts(tokens: &mut Tokens<'_>, is_creation: bool) -> StatementMeaning {
+    let mut accounts = Vec::new();
     while let Some((account, _)) = Account::parse(tokens) {
-        subjects.push(account);
+        accounts.push(account);
         tokens.skip_past(&[","]);
     }
-    Meaning::Accounts { subjects, creates }
+    StatementMeaning::ChangeAccounts {
+        accounts,
+        is_creation,
+    }
 }

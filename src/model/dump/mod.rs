@@ -16,24 +16,24 @@ mod tests;
 use std::fmt;
 use std::sync::Arc;
 
-pub use reader::{DumpReader, OpenSource, ReadOptions, Statement};
+pub use reader::{DumpReadOptions, DumpReader, DumpStatement};
 
 /// The largest statement in bytes: no server accepts a larger packet.
-pub const MAX_STATEMENT: usize = 1 << 30;
+pub const MAX_STATEMENT_BYTES: usize = 1 << 30;
 
 /// The decompressed bytes of a file, in pieces of any size.
-pub type Chunks = Box<dyn Iterator<Item = Result<Vec<u8>, DumpError>> + Send>;
+pub type DumpChunks = Box<dyn Iterator<Item = Result<Vec<u8>, DumpError>> + Send>;
 
 /// Where a statement begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Location {
-    /// The file that a `source` command has named; `None`: the dump itself.
+pub struct DumpLocation {
+    /// The file that a `source` command named. `None` for the dump itself.
     pub file: Option<Arc<str>>,
-    /// The first line is 1.
+    /// The line number, starting at 1.
     pub line: u64,
 }
 
-impl fmt::Display for Location {
+impl fmt::Display for DumpLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}", self.line)?;
         match &self.file {
@@ -43,16 +43,16 @@ impl fmt::Display for Location {
     }
 }
 
-/// A statement for a server.
+/// A statement that is to be sent to a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sql {
+pub struct OutgoingStatement {
     pub text: Vec<u8>,
-    /// `None`: it is not from a file.
-    pub location: Option<Location>,
+    /// Where the statement begins in its file. `None` if it is not from a file.
+    pub location: Option<DumpLocation>,
 }
 
-impl From<Statement> for Sql {
-    fn from(statement: Statement) -> Self {
+impl From<DumpStatement> for OutgoingStatement {
+    fn from(statement: DumpStatement) -> Self {
         Self {
             text: statement.text,
             location: Some(statement.location),
@@ -60,7 +60,7 @@ impl From<Statement> for Sql {
     }
 }
 
-impl From<String> for Sql {
+impl From<String> for OutgoingStatement {
     fn from(text: String) -> Self {
         Self {
             text: text.into_bytes(),
@@ -75,35 +75,35 @@ pub enum DumpError {
     #[error("{0}")]
     Unreadable(String),
     #[error("it is incomplete: it ends inside the string or comment that begins in {0}")]
-    Unclosed(Location),
+    Unclosed(DumpLocation),
     #[error("it is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not")]
-    Cut,
+    Truncated,
     #[error(
         "the statement in {0} is larger than 1 GiB, which no server accepts: dump the table again with fewer rows per statement"
     )]
-    TooLarge(Location),
+    TooLarge(DumpLocation),
     #[error("{command} in {at} is a command of the mariadb client, not SQL: remove it")]
-    ClientCommand { at: Location, command: String },
+    ClientCommand { at: DumpLocation, command: String },
     #[error("the statement in {0} lacks its delimiter")]
-    MissingDelimiter(Location),
+    MissingDelimiter(DumpLocation),
     #[error("DELIMITER in {0} requires one word without backslashes, such as //")]
-    Delimiter(Location),
+    InvalidDelimiter(DumpLocation),
     #[error("`source {name}` in {at} cannot be followed: {reason}")]
-    Source {
-        at: Location,
+    SourceNotFollowed {
+        at: DumpLocation,
         name: String,
         reason: String,
     },
 }
 
-/// A name in backquotes.
+/// Encloses a name in backquotes, and escapes those inside it.
 #[must_use]
 pub fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// `database`.`name`.
+/// Quotes both names and joins them with a dot.
 #[must_use]
-pub fn qualify(database: &str, name: &str) -> String {
+pub fn quote_qualified_name(database: &str, name: &str) -> String {
     format!("{}.{}", quote_name(database), quote_name(name))
 }

@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::sql::Quoting;
 
-use super::meaning::{Assignment, Meaning, ObjectName, Variable, classify};
-use super::split::{Entry, Splitter};
+use super::meaning::{
+    AssignedVariable, Assignment, ObjectName, StatementMeaning, classify_statement,
+};
+use super::split::{DumpEntry, DumpSplitter};
 use super::tokens::{TokenKind, Tokens};
-use super::{Chunks, DumpError, Location};
+use super::{DumpChunks, DumpError, DumpLocation};
 
 /// How deep `source` commands may be nested.
 const MAX_SOURCE_DEPTH: usize = 16;
@@ -40,38 +42,41 @@ fn quoting_of_modes(modes: &str) -> Quoting {
 }
 
 /// Opens the file that a `source` command names.
-pub type OpenSource = Box<dyn Fn(&str) -> Result<Chunks, DumpError> + Send>;
+pub type SourceFileOpener = Box<dyn Fn(&str) -> Result<DumpChunks, DumpError> + Send>;
 
-/// What the meaning of a dump depends on, beside its text.
+/// The settings on which the meaning of a dump depends, besides its text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ReadOptions {
-    /// The current database until the file names one. Empty: there is none.
+pub struct DumpReadOptions {
+    /// The current database until the file names one; empty for none.
     pub default_database: String,
     /// The server has `lower_case_table_names`.
-    pub folds_names: bool,
+    #[serde(rename = "foldsNames")]
+    pub has_case_insensitive_names: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Statement {
-    /// As it is in the file, without its delimiter. Only the line ends of a CRLF file are LF.
+pub struct DumpStatement {
+    /// The statement as it is in the file, without its delimiter. Only the line ends of a CRLF file
+    /// are converted to LF.
     pub text: Vec<u8>,
-    pub location: Location,
-    pub meaning: Meaning,
-    /// The current database, by `USE` or by the header of a dump. Empty: the file has named none.
+    pub location: DumpLocation,
+    pub meaning: StatementMeaning,
+    /// The current database, as set by `USE` or by the header of a dump. Empty if the file has
+    /// named none.
     pub database: Arc<str>,
     pub quoting: Quoting,
     /// The names of databases and tables in `meaning` are in lower case.
-    folds_names: bool,
-    /// It ends with `\G`.
+    has_case_insensitive_names: bool,
+    /// The statement ends with `\G`.
     pub is_vertical: bool,
 }
 
-impl Statement {
+impl DumpStatement {
     /// The name of a database or a table as the server stores it.
     #[must_use]
-    pub fn fold(&self, name: &str) -> String {
-        if self.folds_names {
+    pub fn normalize_name(&self, name: &str) -> String {
+        if self.has_case_insensitive_names {
             name.to_lowercase()
         } else {
             name.to_owned()
@@ -90,50 +95,52 @@ impl Statement {
     }
 }
 
-/// The statements of a dump. After the last one of a file that was cut comes [`DumpError::Cut`].
+/// Iterates over the statements of a dump. A truncated file yields [`DumpError::Truncated`] after
+/// its last statement.
 pub struct DumpReader {
     /// The dump, and the files of the `source` commands that are being followed.
-    files: Vec<Splitter>,
-    open_source: Option<OpenSource>,
+    files: Vec<DumpSplitter>,
+    open_source: Option<SourceFileOpener>,
     database: Arc<str>,
     quoting: Quoting,
-    /// The quoting that user variables hold: `SET @saved = @@sql_mode`.
+    /// The quoting rules saved in user variables by `SET @saved = @@sql_mode`.
     saved_quoting: BTreeMap<String, Quoting>,
     /// Output of mariadb-dump has begun, and has not ended.
-    awaits_end: bool,
-    is_of_mariadb_dump: bool,
+    is_awaiting_dump_end: bool,
+    is_from_mariadb_dump: bool,
     has_named_database: bool,
-    folds_names: bool,
-    accepts_cut: bool,
-    is_cut: bool,
+    has_case_insensitive_names: bool,
+    accepts_truncation: bool,
+    is_truncated: bool,
 }
 
 impl DumpReader {
     #[must_use]
-    pub fn new(chunks: Chunks) -> Self {
+    pub fn new(chunks: DumpChunks) -> Self {
         Self {
-            files: vec![Splitter::new(chunks, None)],
+            files: vec![DumpSplitter::new(chunks, None)],
             open_source: None,
             database: Arc::from(""),
             quoting: Quoting::default(),
             saved_quoting: BTreeMap::new(),
-            awaits_end: false,
-            is_of_mariadb_dump: false,
+            is_awaiting_dump_end: false,
+            is_from_mariadb_dump: false,
             has_named_database: false,
-            folds_names: false,
-            accepts_cut: false,
-            is_cut: false,
+            has_case_insensitive_names: false,
+            accepts_truncation: false,
+            is_truncated: false,
         }
     }
 
     /// A reader of a text in memory.
-    pub fn of_text(text: impl Into<Vec<u8>>) -> Self {
+    #[cfg(test)]
+    pub fn from_text(text: impl Into<Vec<u8>>) -> Self {
         Self::new(Box::new(std::iter::once(Ok(text.into()))))
     }
 
-    /// Follows `source` commands.
+    /// Makes the reader follow `source` commands, opening their files with `open`.
     #[must_use]
-    pub fn with_sources(mut self, open: OpenSource) -> Self {
+    pub fn with_sources(mut self, open: SourceFileOpener) -> Self {
         self.open_source = Some(open);
         self
     }
@@ -146,9 +153,9 @@ impl DumpReader {
     }
 
     #[must_use]
-    pub fn with_options(mut self, options: &ReadOptions) -> Self {
+    pub fn with_options(mut self, options: &DumpReadOptions) -> Self {
         self.database = options.default_database.as_str().into();
-        self.folds_names = options.folds_names;
+        self.has_case_insensitive_names = options.has_case_insensitive_names;
         self
     }
 
@@ -159,7 +166,7 @@ impl DumpReader {
 
     fn enter_database(&mut self, name: &str) {
         self.has_named_database = true;
-        self.database = if self.folds_names {
+        self.database = if self.has_case_insensitive_names {
             name.to_lowercase().into()
         } else {
             name.into()
@@ -167,49 +174,51 @@ impl DumpReader {
     }
 
     /// Accepts output of mariadb-dump that lacks its end, unless it stops within a statement.
-    /// [`Self::is_cut`] reports the missing end.
+    /// [`Self::is_truncated`] reports the missing end.
     #[must_use]
-    pub const fn accepting_cut(mut self) -> Self {
-        self.accepts_cut = true;
+    pub const fn accepting_truncation(mut self) -> Self {
+        self.accepts_truncation = true;
         self
     }
 
     #[must_use]
-    pub const fn is_cut(&self) -> bool {
-        self.is_cut
+    pub const fn is_truncated(&self) -> bool {
+        self.is_truncated
     }
 
     #[cfg(test)]
-    pub(super) fn with_max_statement(mut self, bytes: usize) -> Self {
-        self.files[0].max_statement = bytes;
+    pub(super) fn with_max_statement_bytes(mut self, bytes: usize) -> Self {
+        self.files[0].max_statement_bytes = bytes;
         self
     }
 
     /// Whether what was read so far was written by mariadb-dump or mysqldump.
     #[must_use]
-    pub const fn is_of_mariadb_dump(&self) -> bool {
-        self.is_of_mariadb_dump
+    pub const fn is_from_mariadb_dump(&self) -> bool {
+        self.is_from_mariadb_dump
     }
 
-    fn next_statement(&mut self) -> Result<Option<Statement>, DumpError> {
+    fn next_statement(&mut self) -> Result<Option<DumpStatement>, DumpError> {
         while let Some(file) = self.files.last_mut() {
             match file.next_entry(self.quoting)? {
                 None => drop(self.files.pop()),
-                Some((_, Entry::Sandbox)) => self.open_source = None,
-                Some((_, Entry::Comment(line))) => self.note_comment(&line)?,
-                Some((at, Entry::Source(name))) => self.follow_source(at, name)?,
+                Some((_, DumpEntry::Sandbox)) => self.open_source = None,
+                Some((_, DumpEntry::Comment(line))) => self.note_comment(&line)?,
+                Some((location, DumpEntry::Source(name))) => self.follow_source(location, name)?,
                 // What is left of a cut statement may be valid, and mean something else.
-                Some((_, Entry::Statement(_))) if file.lacks_delimiter && self.awaits_end => {
-                    return Err(DumpError::Cut);
+                Some((_, DumpEntry::Statement(_)))
+                    if file.lacks_delimiter && self.is_awaiting_dump_end =>
+                {
+                    return Err(DumpError::Truncated);
                 }
-                Some((location, Entry::Statement(text))) => {
-                    let mut meaning = classify(&text, self.quoting);
-                    if self.folds_names {
-                        meaning.fold_names();
+                Some((location, DumpEntry::Statement(text))) => {
+                    let mut meaning = classify_statement(&text, self.quoting);
+                    if self.has_case_insensitive_names {
+                        meaning.lowercase_names();
                     }
-                    let statement = Statement {
+                    let statement = DumpStatement {
                         meaning,
-                        folds_names: self.folds_names,
+                        has_case_insensitive_names: self.has_case_insensitive_names,
                         text,
                         location,
                         database: self.database.clone(),
@@ -229,9 +238,9 @@ impl DumpReader {
     }
 
     const fn ensure_dump_has_ended(&mut self) -> Result<(), DumpError> {
-        self.is_cut |= self.awaits_end;
-        if self.awaits_end && !self.accepts_cut {
-            return Err(DumpError::Cut);
+        self.is_truncated |= self.is_awaiting_dump_end;
+        if self.is_awaiting_dump_end && !self.accepts_truncation {
+            return Err(DumpError::Truncated);
         }
         Ok(())
     }
@@ -240,11 +249,11 @@ impl DumpReader {
         if line.starts_with("-- MariaDB dump ") || line.starts_with("-- MySQL dump ") {
             // Several dumps may follow each other in one file.
             self.ensure_dump_has_ended()?;
-            self.awaits_end = true;
-            self.is_of_mariadb_dump = true;
+            self.is_awaiting_dump_end = true;
+            self.is_from_mariadb_dump = true;
         } else if line.starts_with("-- Dump completed") {
-            self.awaits_end = false;
-        } else if self.awaits_end
+            self.is_awaiting_dump_end = false;
+        } else if self.is_awaiting_dump_end
             && line.starts_with("-- Host: ")
             && let Some((_, database)) = line.split_once("    Database: ")
         {
@@ -254,15 +263,17 @@ impl DumpReader {
         Ok(())
     }
 
-    fn note_statement(&mut self, statement: &Statement) {
+    fn note_statement(&mut self, statement: &DumpStatement) {
         match &statement.meaning {
-            Meaning::Use(database) => self.enter_database(database),
-            Meaning::Set(_) if statement.text == DUMP_PROLOGUE => {
-                self.awaits_end = true;
-                self.is_of_mariadb_dump = true;
+            StatementMeaning::Use(database) => self.enter_database(database),
+            StatementMeaning::Set(_) if statement.text == DUMP_PROLOGUE => {
+                self.is_awaiting_dump_end = true;
+                self.is_from_mariadb_dump = true;
             }
-            Meaning::Set(_) if statement.text == DUMP_EPILOGUE => self.awaits_end = false,
-            Meaning::Set(assignments) => {
+            StatementMeaning::Set(_) if statement.text == DUMP_EPILOGUE => {
+                self.is_awaiting_dump_end = false;
+            }
+            StatementMeaning::Set(assignments) => {
                 for assignment in assignments {
                     self.note_assignment(statement, assignment);
                 }
@@ -271,29 +282,34 @@ impl DumpReader {
         }
     }
 
-    fn note_assignment(&mut self, statement: &Statement, assignment: &Assignment) {
+    fn note_assignment(&mut self, statement: &DumpStatement, assignment: &Assignment) {
         match &assignment.variable {
-            Variable::Session(name) if name == "sql_mode" => {
-                self.quoting = self.evaluate_mode(statement, assignment);
+            AssignedVariable::Session(name) if name == "sql_mode" => {
+                self.quoting = self.evaluate_sql_mode(statement, assignment);
             }
-            Variable::User(name) if assignment.value(statement).any(|it| it.is("sql_mode")) => {
-                let quoting = self.evaluate_mode(statement, assignment);
+            AssignedVariable::User(name)
+                if assignment
+                    .value_tokens(statement)
+                    .any(|token| token.is("sql_mode")) =>
+            {
+                let quoting = self.evaluate_sql_mode(statement, assignment);
                 self.saved_quoting.insert(name.clone(), quoting);
             }
             _ => {}
         }
     }
 
-    /// The quoting of a mode that is made of texts, saved modes and the current one.
-    fn evaluate_mode(&self, statement: &Statement, assignment: &Assignment) -> Quoting {
+    /// The quoting rules of an assigned `sql_mode`, whose value may combine string literals, saved
+    /// modes and the current mode.
+    fn evaluate_sql_mode(&self, statement: &DumpStatement, assignment: &Assignment) -> Quoting {
         let mut result = Quoting::default();
         // For each open parenthesis: the index of the current argument, if it belongs to REPLACE.
         let mut calls: Vec<Option<u32>> = Vec::new();
         let mut follows_replace = false;
 
-        for token in assignment.value(statement) {
+        for token in assignment.value_tokens(statement) {
             let word = token.unquoted().to_lowercase();
-            let is_text = token.kind == TokenKind::Text;
+            let is_text = token.kind == TokenKind::StringLiteral;
             match (word.as_str(), calls.last_mut()) {
                 _ if is_text => {}
                 ("(", _) => calls.push(follows_replace.then_some(0)),
@@ -317,10 +333,11 @@ impl DumpReader {
                 result.no_backslash_escapes |= quoting.no_backslash_escapes;
             }
         }
+
         result
     }
 
-    fn follow_source(&mut self, at: Location, name: String) -> Result<(), DumpError> {
+    fn follow_source(&mut self, at: DumpLocation, name: String) -> Result<(), DumpError> {
         let opened = match &self.open_source {
             _ if self.files.len() > MAX_SOURCE_DEPTH => Err(format!(
                 "files are nested more than {MAX_SOURCE_DEPTH} deep"
@@ -328,24 +345,26 @@ impl DumpReader {
             Some(open) => open(&name).map_err(|error| error.to_string()),
             None => Err("only a local file without the sandbox line may read others".to_owned()),
         };
+
         match opened {
             Ok(chunks) => {
-                self.files.push(Splitter::new(chunks, Some(name.into())));
+                self.files
+                    .push(DumpSplitter::new(chunks, Some(name.into())));
                 Ok(())
             }
-            Err(reason) => Err(DumpError::Source { at, name, reason }),
+            Err(reason) => Err(DumpError::SourceNotFollowed { at, name, reason }),
         }
     }
 }
 
 impl Iterator for DumpReader {
-    type Item = Result<Statement, DumpError>;
+    type Item = Result<DumpStatement, DumpError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let next = self.next_statement();
         if next.is_err() {
             self.files.clear();
-            self.awaits_end = false;
+            self.is_awaiting_dump_end = false;
         }
         next.transpose()
     }

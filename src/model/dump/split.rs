@@ -7,14 +7,14 @@ use memchr::{memchr, memchr_iter, memchr2, memmem};
 use crate::model::sql::Quoting;
 
 use super::meaning::can_contain_statements;
-use super::tokens::{begins_line_comment, decode, has_escapes, is_blank};
-use super::{Chunks, DumpError, Location, MAX_STATEMENT};
+use super::tokens::{begins_line_comment, decode_text, has_escapes, is_blank};
+use super::{DumpChunks, DumpError, DumpLocation, MAX_STATEMENT_BYTES};
 
 /// The first lines of newer dumps, which forbid commands of the client.
 const SANDBOX_LINES: [&[u8]; 2] = [br"/*M!999999\-", br"/*!999999\-"];
 
-/// A part of a file.
-pub(super) enum Entry {
+/// One top-level element of a dump file.
+pub(super) enum DumpEntry {
     Statement(Vec<u8>),
     /// A line with nothing but a comment.
     Comment(String),
@@ -23,32 +23,33 @@ pub(super) enum Entry {
     Sandbox,
 }
 
-pub(super) struct Splitter {
-    chunks: Chunks,
+pub(super) struct DumpSplitter {
+    chunks: DumpChunks,
     buffer: Vec<u8>,
-    /// The number of bytes of the buffer that were consumed. All offsets count from there.
+    /// The number of bytes of the buffer that were consumed. All offsets are relative to this
+    /// point.
     consumed: usize,
-    location: Location,
+    location: DumpLocation,
     pub(super) delimiter: Vec<u8>,
     /// Whether the last line that has ended outside of a statement ended with CRLF.
     has_crlf: bool,
-    pub(super) max_statement: usize,
+    pub(super) max_statement_bytes: usize,
     /// The last statement has ended with `\G`.
     pub(super) was_vertical: bool,
     /// The file has ended in a statement, before its delimiter.
     pub(super) lacks_delimiter: bool,
 }
 
-impl Splitter {
-    pub(super) fn new(chunks: Chunks, file: Option<Arc<str>>) -> Self {
+impl DumpSplitter {
+    pub(super) fn new(chunks: DumpChunks, file: Option<Arc<str>>) -> Self {
         Self {
             chunks,
             buffer: Vec::new(),
             consumed: 0,
-            location: Location { file, line: 1 },
+            location: DumpLocation { file, line: 1 },
             delimiter: b";".to_vec(),
             has_crlf: false,
-            max_statement: MAX_STATEMENT,
+            max_statement_bytes: MAX_STATEMENT_BYTES,
             was_vertical: false,
             lacks_delimiter: false,
         }
@@ -57,7 +58,7 @@ impl Splitter {
     pub(super) fn next_entry(
         &mut self,
         quoting: Quoting,
-    ) -> Result<Option<(Location, Entry)>, DumpError> {
+    ) -> Result<Option<(DumpLocation, DumpEntry)>, DumpError> {
         loop {
             let Some(&first) = self.peek(0, 1)?.first() else {
                 return Ok(None);
@@ -74,8 +75,8 @@ impl Splitter {
         }
     }
 
-    /// Reads what begins at the current offset. `None`: it means nothing to the caller.
-    fn read_entry(&mut self, quoting: Quoting) -> Result<Option<Entry>, DumpError> {
+    /// Reads the entry at the current offset. Returns `None` for one that the caller can ignore.
+    fn read_entry(&mut self, quoting: Quoting) -> Result<Option<DumpEntry>, DumpError> {
         let head = self.peek(0, 16)?;
         let is_command = |name: &str| {
             head.split_at_checked(name.len())
@@ -87,12 +88,12 @@ impl Splitter {
 
         // At the beginning of a statement, the client does not require a blank after the dashes.
         if head.starts_with(b"#") || head.starts_with(b"--") {
-            return Ok(Some(Entry::Comment(self.take_line()?)));
+            return Ok(Some(DumpEntry::Comment(self.take_line()?)));
         }
         if SANDBOX_LINES.iter().any(|line| head.starts_with(line)) {
             let length = self.end_of_comment(0)?;
             self.consume(length);
-            return Ok(Some(Entry::Sandbox));
+            return Ok(Some(DumpEntry::Sandbox));
         }
         if begins_plain_comment(head) {
             let length = self.end_of_comment(0)?;
@@ -106,20 +107,20 @@ impl Splitter {
             let line = self.take_line()?;
             let name = line.split_once([' ', '\t']).map_or("", |(_, name)| name);
             let name = name.trim_end_matches(';').trim();
-            return Ok(Some(Entry::Source(name.to_owned())));
+            return Ok(Some(DumpEntry::Source(name.to_owned())));
         }
 
         // `USE` is a command of the client, too, and then needs no delimiter.
         if is_command("use") {
             let length = self.end_of_line(0)?;
-            if memmem::find(&self.rest()[..length], &self.delimiter).is_none() && length > 4 {
-                return Ok(Some(Entry::Statement(self.take(length))));
+            if memmem::find(&self.unconsumed()[..length], &self.delimiter).is_none() && length > 4 {
+                return Ok(Some(DumpEntry::Statement(self.take(length))));
             }
         }
         self.read_statement(quoting).map(Some)
     }
 
-    fn read_statement(&mut self, quoting: Quoting) -> Result<Entry, DumpError> {
+    fn read_statement(&mut self, quoting: Quoting) -> Result<DumpEntry, DumpError> {
         let mut is_special = [false; 256];
         for byte in b"'\"`#-/\\;".iter().chain(&self.delimiter[..1]) {
             is_special[usize::from(*byte)] = true;
@@ -128,13 +129,14 @@ impl Splitter {
         let mut offset = 0;
         let mut is_compound = false;
         let (length, delimiter_length) = loop {
-            let special = |bytes: &[u8]| bytes.iter().position(|it| is_special[usize::from(*it)]);
-            let Some(found) = self.find(offset, special)? else {
-                break (self.rest().len(), 0);
+            let find_special =
+                |bytes: &[u8]| bytes.iter().position(|byte| is_special[usize::from(*byte)]);
+            let Some(found) = self.find(offset, find_special)? else {
+                break (self.unconsumed().len(), 0);
             };
             self.peek(found, self.delimiter.len().max(4))?;
 
-            let ahead = &self.rest()[found..];
+            let ahead = &self.unconsumed()[found..];
             if ahead.starts_with(&self.delimiter) {
                 break (found, self.delimiter.len());
             }
@@ -142,7 +144,7 @@ impl Splitter {
                 [quote @ (b'\'' | b'"' | b'`'), ..] => self.end_of_quote(found, quote, quoting)?,
                 // The server would run these statements one by one, too.
                 [b';', ..] if !is_compound => {
-                    is_compound = can_contain_statements(&self.rest()[..found], quoting);
+                    is_compound = can_contain_statements(&self.unconsumed()[..found], quoting);
                     if !is_compound {
                         break (found, 1);
                     }
@@ -151,18 +153,18 @@ impl Splitter {
                 [b'\\', b'g' | b'G', ..] => break (found, 2),
                 // Short for NULL, and the command by which mariadb-binlog sets the character set.
                 [b'\\', b'N' | b'C', ..] => found + 2,
-                [b'\\', ..] => return Err(self.client_command(found)),
+                [b'\\', ..] => return Err(self.client_command_error(found)),
                 _ if begins_line_comment(ahead) => self.end_of_line(found)?,
                 _ if begins_plain_comment(ahead) => self.end_of_comment(found)?,
                 _ => found + 1,
             };
         };
-        if length > self.max_statement {
+        if length > self.max_statement_bytes {
             return Err(DumpError::TooLarge(self.location.clone()));
         }
 
         let mut text = self.take(length);
-        self.was_vertical = self.rest().starts_with(br"\G");
+        self.was_vertical = self.unconsumed().starts_with(br"\G");
         self.consume(delimiter_length);
         self.lacks_delimiter = delimiter_length == 0;
         if self.lacks_delimiter {
@@ -173,7 +175,7 @@ impl Splitter {
         if self.has_crlf {
             remove_carriage_returns(&mut text);
         }
-        Ok(Entry::Statement(text))
+        Ok(DumpEntry::Statement(text))
     }
 
     fn change_delimiter(&mut self) -> Result<(), DumpError> {
@@ -186,12 +188,13 @@ impl Splitter {
                 self.delimiter = word.into();
                 Ok(())
             }
-            _ => Err(DumpError::Delimiter(location)),
+            _ => Err(DumpError::InvalidDelimiter(location)),
         }
     }
 
-    fn client_command(&self, offset: usize) -> DumpError {
-        let command = decode(&self.rest()[offset..self.rest().len().min(offset + 2)]);
+    fn client_command_error(&self, offset: usize) -> DumpError {
+        let command =
+            decode_text(&self.unconsumed()[offset..self.unconsumed().len().min(offset + 2)]);
         DumpError::ClientCommand {
             at: self.location_of(offset),
             command: command.replace(char::is_control, ""),
@@ -210,9 +213,10 @@ impl Splitter {
         } else {
             quote
         };
+
         let mut offset = start + 1;
         while let Some(found) = self.find(offset, |bytes| memchr2(quote, escape, bytes))? {
-            if self.rest()[found] == quote {
+            if self.unconsumed()[found] == quote {
                 return Ok(found + 1);
             }
             offset = found + 2;
@@ -234,17 +238,18 @@ impl Splitter {
     /// The offset of the next line feed, or of the end of the file.
     fn end_of_line(&mut self, start: usize) -> Result<usize, DumpError> {
         let found = self.find(start, |bytes| memchr(b'\n', bytes))?;
-        Ok(found.unwrap_or(self.rest().len()))
+        Ok(found.unwrap_or(self.unconsumed().len()))
     }
 
     fn skip_blank(&mut self) -> Result<(), DumpError> {
         self.note_line_end()?;
-        let is_crlf = self.rest().starts_with(b"\r\n");
+        let is_crlf = self.unconsumed().starts_with(b"\r\n");
         self.consume(if is_crlf { 2 } else { 1 });
         Ok(())
     }
 
-    /// Line ends between statements tell how this part of the file was saved.
+    /// Records whether this part of the file has CRLF line ends, as the line ends between
+    /// statements show.
     fn note_line_end(&mut self) -> Result<(), DumpError> {
         match self.peek(0, 2)? {
             [b'\r', b'\n', ..] => self.has_crlf = true,
@@ -256,12 +261,12 @@ impl Splitter {
 
     fn take_line(&mut self) -> Result<String, DumpError> {
         let end = self.end_of_line(0)?;
-        let length = self.rest()[..end].trim_ascii_end().len();
-        Ok(decode(&self.take(length)))
+        let length = self.unconsumed()[..end].trim_ascii_end().len();
+        Ok(decode_text(&self.take(length)))
     }
 
     fn take(&mut self, length: usize) -> Vec<u8> {
-        let text = self.rest()[..length].to_vec();
+        let text = self.unconsumed()[..length].to_vec();
         self.consume(length);
         text
     }
@@ -272,24 +277,24 @@ impl Splitter {
     }
 
     fn line_of(&self, offset: usize) -> u64 {
-        self.location.line + memchr_iter(b'\n', &self.rest()[..offset]).count() as u64
+        self.location.line + memchr_iter(b'\n', &self.unconsumed()[..offset]).count() as u64
     }
 
-    fn location_of(&self, offset: usize) -> Location {
-        Location {
+    fn location_of(&self, offset: usize) -> DumpLocation {
+        DumpLocation {
             file: self.location.file.clone(),
             line: self.line_of(offset),
         }
     }
 
-    fn rest(&self) -> &[u8] {
+    fn unconsumed(&self) -> &[u8] {
         &self.buffer[self.consumed..]
     }
 
-    /// At least `length` bytes from `offset` on, unless the file ends before.
+    /// At least `length` bytes from `offset` on, unless the file ends earlier.
     fn peek(&mut self, offset: usize, length: usize) -> Result<&[u8], DumpError> {
-        while self.rest().len() < offset + length && self.fill()? {}
-        Ok(&self.rest()[offset..])
+        while self.unconsumed().len() < offset + length && self.read_next_chunk()? {}
+        Ok(&self.unconsumed()[offset..])
     }
 
     /// The offset of the first byte from `offset` on that `search` finds.
@@ -299,24 +304,25 @@ impl Splitter {
         search: impl Fn(&[u8]) -> Option<usize>,
     ) -> Result<Option<usize>, DumpError> {
         loop {
-            if let Some(found) = self.rest().get(offset..).and_then(&search) {
+            if let Some(found) = self.unconsumed().get(offset..).and_then(&search) {
                 return Ok(Some(offset + found));
             }
-            offset = offset.max(self.rest().len());
-            if offset > self.max_statement {
+            offset = offset.max(self.unconsumed().len());
+            if offset > self.max_statement_bytes {
                 return Err(DumpError::TooLarge(self.location.clone()));
             }
-            if !self.fill()? {
+            if !self.read_next_chunk()? {
                 return Ok(None);
             }
         }
     }
 
-    /// Reads more. `false`: the file has ended.
-    fn fill(&mut self) -> Result<bool, DumpError> {
+    /// Appends the next chunk to the buffer. Returns `false` at the end of the file.
+    fn read_next_chunk(&mut self) -> Result<bool, DumpError> {
         let Some(chunk) = self.chunks.next().transpose()? else {
             return Ok(false);
         };
+
         self.buffer.drain(..self.consumed);
         self.consumed = 0;
         self.buffer.extend_from_slice(&chunk);
@@ -324,7 +330,8 @@ impl Splitter {
     }
 }
 
-/// The client finds delimiters inside of version comments, but not inside of other comments.
+/// Whether `text` begins with a `/* … */` comment that is not a version comment. The client finds
+/// delimiters inside version comments, but not inside other comments.
 fn begins_plain_comment(text: &[u8]) -> bool {
     text.starts_with(b"/*") && !text.starts_with(b"/*!") && !text.starts_with(b"/*M!")
 }
@@ -334,6 +341,7 @@ fn remove_carriage_returns(text: &mut Vec<u8>) {
     if memchr(b'\r', text).is_none() {
         return;
     }
+
     let mut kept = 0;
     for index in 0..text.len() {
         if !text[index..].starts_with(b"\r\n") {

@@ -1,23 +1,23 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use super::inventory::Inventory;
-use super::meaning::{Meaning, ObjectKind, RowChange, Variable};
+use super::inventory::DumpInventory;
+use super::meaning::{AssignedVariable, ObjectKind, RowChange, StatementMeaning};
 use super::values::InsertedRows;
-use super::{DumpError, DumpReader, Statement};
+use super::{DumpError, DumpReader, DumpStatement};
 
-fn read_in_chunks(file: &[u8], size: usize) -> Result<Vec<Statement>, DumpError> {
+fn read_in_chunks(file: &[u8], size: usize) -> Result<Vec<DumpStatement>, DumpError> {
     let chunks: Vec<_> = file.chunks(size).map(|it| Ok(it.to_vec())).collect();
     DumpReader::new(Box::new(chunks.into_iter())).collect()
 }
 
-fn read(file: &str) -> Vec<Statement> {
+fn read_statements(file: &str) -> Vec<DumpStatement> {
     read_in_chunks(file.as_bytes(), 3).unwrap()
 }
 
-fn texts(file: &str) -> Vec<String> {
-    let text = |statement: Statement| String::from_utf8(statement.text).unwrap();
-    read(file).into_iter().map(text).collect()
+fn statement_texts(file: &str) -> Vec<String> {
+    let text = |statement: DumpStatement| String::from_utf8(statement.text).unwrap();
+    read_statements(file).into_iter().map(text).collect()
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn statements_end_where_the_client_ends_them() {
             ],
         ),
     ] {
-        assert_eq!(texts(file), expected, "{file}");
+        assert_eq!(statement_texts(file), expected, "{file}");
     }
 }
 
@@ -59,12 +59,12 @@ fn replace_removes_an_sql_mode() {
     let remove = "SET sql_mode=(SELECT REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', ''))";
     for before in ["DO 1", "SET sql_mode='NO_BACKSLASH_ESCAPES'"] {
         let file = format!(r"{before};{remove};DO '\';';");
-        assert_eq!(texts(&file), [before, remove, r"DO '\';'"]);
+        assert_eq!(statement_texts(&file), [before, remove, r"DO '\';'"]);
     }
 
     let exchange = "SET sql_mode=REPLACE(@@sql_mode, 'ANSI', 'NO_BACKSLASH_ESCAPES')";
     assert_eq!(
-        texts(&format!(r"{exchange};DO '\';")),
+        statement_texts(&format!(r"{exchange};DO '\';")),
         [exchange, r"DO '\'"]
     );
 }
@@ -73,23 +73,23 @@ fn replace_removes_an_sql_mode() {
 fn a_part_of_a_dump_is_accepted_only_if_its_last_statement_is_whole() {
     let first_error = |end: &str| {
         let file = format!("-- MariaDB dump 10.19\nDO 1;\n{end}");
-        let mut reader = DumpReader::of_text(file).accepting_cut();
+        let mut reader = DumpReader::from_text(file).accepting_truncation();
         reader.find_map(Result::err)
     };
 
     assert_eq!(first_error("INSERT INTO t VALUES (1),(2);\n"), None);
     assert_eq!(
         first_error("INSERT INTO t VALUES (1)"),
-        Some(DumpError::Cut)
+        Some(DumpError::Truncated)
     );
 }
 
 #[test]
 fn only_a_crlf_file_loses_carriage_returns() {
-    assert_eq!(texts("DO 'a\r\nb\rc';\r\n"), ["DO 'a\nb\rc'"]);
-    assert_eq!(texts("DO 'a\r\nb';\n"), ["DO 'a\r\nb'"]);
+    assert_eq!(statement_texts("DO 'a\r\nb\rc';\r\n"), ["DO 'a\nb\rc'"]);
+    assert_eq!(statement_texts("DO 'a\r\nb';\n"), ["DO 'a\r\nb'"]);
     assert_eq!(
-        texts("DO 1;\n--\r\nDO\r\n2; DO\r\n3;\r\n"),
+        statement_texts("DO 1;\n--\r\nDO\r\n2; DO\r\n3;\r\n"),
         ["DO 1", "DO\n2", "DO\n3"]
     );
 }
@@ -97,7 +97,7 @@ fn only_a_crlf_file_loses_carriage_returns() {
 #[test]
 fn the_header_of_a_dump_names_its_database() {
     let file = "-- MariaDB dump 10.19\r\n-- Host: db    Database: shop\r\nDO 1;\r\nUSE `a``b`;\r\nDO 2;\r\n-- Dump completed\r\n\r\n";
-    let databases: Vec<_> = read(file)
+    let databases: Vec<_> = read_statements(file)
         .iter()
         .map(|it| it.database.to_string())
         .collect();
@@ -105,26 +105,29 @@ fn the_header_of_a_dump_names_its_database() {
 }
 
 #[test]
-fn a_file_is_cut_only_if_its_producer_writes_an_end() {
+fn a_file_is_truncated_only_if_its_producer_writes_an_end_marker() {
     let prologue = "/*!40014 SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0 */;";
     let epilogue = "/*!40014 SET UNIQUE_CHECKS=@OLD_UNIQUE_CHECKS */;";
     let error = |file: String| read_in_chunks(file.as_bytes(), 64).err();
 
-    assert_eq!(error(format!("{prologue}DO 1;")), Some(DumpError::Cut));
+    assert_eq!(
+        error(format!("{prologue}DO 1;")),
+        Some(DumpError::Truncated)
+    );
     assert_eq!(error(format!("{prologue}DO 1;{epilogue}")), None);
     assert_eq!(error("-- phpMyAdmin SQL Dump\nDO 1;".to_owned()), None);
     for file in [
         "-- MySQL dump 10.13\nDO '\n-- Dump completed\n';",
         "-- MySQL dump 10.13\nDO 1;\n-- MySQL dump 10.13\n-- Dump completed",
     ] {
-        assert_eq!(error(file.to_owned()), Some(DumpError::Cut), "{file}");
+        assert_eq!(error(file.to_owned()), Some(DumpError::Truncated), "{file}");
     }
 }
 
 #[test]
 fn what_cannot_be_read_is_named_with_its_line() {
     let error = |file: &str| {
-        let mut reader = DumpReader::of_text(file).with_max_statement(20);
+        let mut reader = DumpReader::from_text(file).with_max_statement_bytes(20);
         reader.find_map(Result::err).unwrap().to_string()
     };
     assert!(error("DO 1;\nDO\n'a").ends_with("begins in line 3"));
@@ -135,7 +138,7 @@ fn what_cannot_be_read_is_named_with_its_line() {
 
 #[test]
 fn a_missing_delimiter_does_not_hide_a_statement() {
-    let error = |file: &str| Inventory::scan(DumpReader::of_text(file)).err();
+    let error = |file: &str| DumpInventory::scan(DumpReader::from_text(file)).err();
 
     assert!(matches!(
         error("DROP TABLE t\nCREATE TABLE t (a INT);"),
@@ -150,16 +153,22 @@ fn a_missing_delimiter_does_not_hide_a_statement() {
 
 #[test]
 fn statements_of_real_producers_are_understood() {
-    let describe = |text: &str| match read(&format!("DELIMITER //\n{text}//")).remove(0).meaning {
-        Meaning::Create(it) => {
+    let describe = |text: &str| match read_statements(&format!("DELIMITER //\n{text}//"))
+        .remove(0)
+        .meaning
+    {
+        StatementMeaning::Create(it) => {
             let definer = it.definer.map(|(account, _)| account.to_string());
-            let table = it.table.map(|table| table.name);
+            let table = it.trigger_table.map(|table| table.name);
             format!("{:?} {} {definer:?} {table:?}", it.kind, it.name.name)
         }
-        Meaning::Rows { table, change } => format!("{change:?} {}", table.name),
-        Meaning::Accounts { subjects, creates } => format!("{creates} {}", subjects[0]),
-        Meaning::CreateDatabase { name, .. } => format!("database {name}"),
-        Meaning::AlterTable(table) => format!("alter {}", table.name),
+        StatementMeaning::ChangeRows { table, change } => format!("{change:?} {}", table.name),
+        StatementMeaning::ChangeAccounts {
+            accounts,
+            is_creation,
+        } => format!("{is_creation} {}", accounts[0]),
+        StatementMeaning::CreateDatabase { name, .. } => format!("database {name}"),
+        StatementMeaning::AlterTable(table) => format!("alter {}", table.name),
         other => format!("{other:?}"),
     };
 
@@ -206,33 +215,35 @@ fn statements_of_real_producers_are_understood() {
         assert_eq!(describe(text), expected, "{text}");
     }
 
-    let dropped = read("DROP TABLE IF EXISTS a, s.b;").remove(0).meaning;
+    let dropped = read_statements("DROP TABLE IF EXISTS a, s.b;")
+        .remove(0)
+        .meaning;
     assert!(
-        matches!(dropped, Meaning::Drop { kind: ObjectKind::Table, names } if names.len() == 2)
+        matches!(dropped, StatementMeaning::Drop { kind: ObjectKind::Table, names } if names.len() == 2)
     );
 }
 
 #[test]
 fn the_scope_of_each_assignment_is_known() {
     let text = "SET @a=f(1,2), @@SESSION.SQL_LOG_BIN=0, GLOBAL x=1, y=2, @@z=3;";
-    let Meaning::Set(assignments) = read(text).remove(0).meaning else {
+    let StatementMeaning::Set(assignments) = read_statements(text).remove(0).meaning else {
         panic!("a SET");
     };
     let variables: Vec<_> = assignments.into_iter().map(|it| it.variable).collect();
     assert_eq!(
         variables,
         [
-            Variable::User("a".into()),
-            Variable::Session("sql_log_bin".into()),
-            Variable::Global("x".into()),
-            Variable::Global("y".into()),
-            Variable::Session("z".into()),
+            AssignedVariable::User("a".into()),
+            AssignedVariable::Session("sql_log_bin".into()),
+            AssignedVariable::Global("x".into()),
+            AssignedVariable::Global("y".into()),
+            AssignedVariable::Session("z".into()),
         ]
     );
 }
 
 /// A string literal with any bytes.
-fn literal() -> impl Strategy<Value = Vec<u8>> {
+fn arbitrary_string_literal() -> impl Strategy<Value = Vec<u8>> {
     let byte = prop_oneof![
         any::<u8>(),
         prop::sample::select(b"';\\\r\n-#/*,)".to_vec())
@@ -251,7 +262,7 @@ proptest! {
 
     #[test]
     fn every_value_arrives_unchanged(
-        inserts in prop::collection::vec(prop::collection::vec(literal(), 1..4), 1..5),
+        inserts in prop::collection::vec(prop::collection::vec(arbitrary_string_literal(), 1..4), 1..5),
         between in prop::sample::select(vec!["\n", "\n-- it's;\n", "\n/* '; */", "\n\n# `\n"]),
         chunk_size in 1_usize..40,
     ) {
@@ -264,7 +275,7 @@ proptest! {
 
         prop_assert_eq!(statements.len(), inserts.len());
         for (statement, values) in statements.iter().zip(&inserts) {
-            let Meaning::Rows { table, change: RowChange::Insert } = &statement.meaning else {
+            let StatementMeaning::ChangeRows { table, change: RowChange::Insert } = &statement.meaning else {
                 panic!("{statement:?}");
             };
             let row = InsertedRows::new(statement, table).next().unwrap();

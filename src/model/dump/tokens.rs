@@ -12,8 +12,8 @@ pub enum TokenKind {
     /// A keyword, an unquoted name or a number.
     Word,
     QuotedName,
-    Text,
-    /// One character.
+    StringLiteral,
+    /// A single character, such as an operator or a parenthesis.
     Symbol,
 }
 
@@ -21,7 +21,7 @@ pub enum TokenKind {
 pub struct Token<'a> {
     pub kind: TokenKind,
     pub bytes: &'a [u8],
-    /// Its offset in the statement.
+    /// The token's offset in the statement.
     pub start: usize,
 }
 
@@ -36,7 +36,7 @@ impl Token<'_> {
         self.start..self.end()
     }
 
-    /// Whether it is this keyword, in any case, or this symbol.
+    /// Whether the token is this keyword (in any letter case) or this symbol.
     #[must_use]
     pub fn is(&self, word: &str) -> bool {
         self.bytes.eq_ignore_ascii_case(word.as_bytes())
@@ -52,22 +52,22 @@ impl Token<'_> {
         matches!(self.kind, TokenKind::Word | TokenKind::QuotedName)
     }
 
-    /// Its text without quotes.
+    /// The token's text without its quotes.
     #[must_use]
     pub fn unquoted(&self) -> String {
-        let (TokenKind::QuotedName | TokenKind::Text, [quote, inner @ .., _]) =
+        let (TokenKind::QuotedName | TokenKind::StringLiteral, [quote, inner @ .., _]) =
             (self.kind, self.bytes)
         else {
-            return decode(self.bytes);
+            return decode_text(self.bytes);
         };
         let quote = char::from(*quote).to_string();
-        decode(inner).replace(&quote.repeat(2), &quote)
+        decode_text(inner).replace(&quote.repeat(2), &quote)
     }
 }
 
-/// Text in UTF-8, or else in Latin-1.
+/// Decodes bytes as UTF-8, or else as Latin-1.
 #[must_use]
-pub fn decode(bytes: &[u8]) -> String {
+pub fn decode_text(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
         Err(_) => bytes.iter().copied().map(char::from).collect(),
@@ -79,7 +79,7 @@ pub struct Tokens<'a> {
     text: &'a [u8],
     offset: usize,
     quoting: Quoting,
-    in_version_comment: bool,
+    is_in_version_comment: bool,
 }
 
 impl<'a> Tokens<'a> {
@@ -89,7 +89,7 @@ impl<'a> Tokens<'a> {
             text,
             offset: 0,
             quoting,
-            in_version_comment: false,
+            is_in_version_comment: false,
         }
     }
 
@@ -120,9 +120,9 @@ impl<'a> Tokens<'a> {
         self.find(|token| token.is_any(words))
     }
 
-    /// Consumes one element of a list, and returns its span. The comma or the closing parenthesis
-    /// after it comes next.
-    pub fn list_element(&mut self) -> Option<Range<usize>> {
+    /// Consumes one element of a list and returns its span. The comma or closing parenthesis after
+    /// it is not consumed.
+    pub fn skip_list_element(&mut self) -> Option<Range<usize>> {
         let mut span: Option<Range<usize>> = None;
         let mut depth = 0_usize;
         loop {
@@ -149,13 +149,13 @@ impl<'a> Tokens<'a> {
         match rest {
             [byte, ..] if is_blank(*byte) => Some(1),
             _ if begins_line_comment(rest) => Some(memchr(b'\n', rest).unwrap_or(rest.len())),
-            [b'*', b'/', ..] if self.in_version_comment => {
-                self.in_version_comment = false;
+            [b'*', b'/', ..] if self.is_in_version_comment => {
+                self.is_in_version_comment = false;
                 Some(2)
             }
-            [b'/', b'*', inner @ ..] => Some(match executed_comment_prefix(rest) {
+            [b'/', b'*', inner @ ..] => Some(match executed_comment_prefix_length(rest) {
                 Some(length) => {
-                    self.in_version_comment = true;
+                    self.is_in_version_comment = true;
                     length
                 }
                 None => memmem::find(inner, b"*/").map_or(rest.len(), |end| end + 4),
@@ -180,7 +180,7 @@ impl<'a> Iterator for Tokens<'a> {
                 let kind = if is_name {
                     TokenKind::QuotedName
                 } else {
-                    TokenKind::Text
+                    TokenKind::StringLiteral
                 };
                 (kind, quoted_length(rest, has_escapes(quote, self.quoting)))
             }
@@ -201,30 +201,34 @@ impl<'a> Iterator for Tokens<'a> {
     }
 }
 
-/// The length of `/*!40101` or `/*M!100100`, if MariaDB executes the comment that begins so. It
-/// leaves the versions from 5.7 to 9.99 to MySQL, and no server has version 99.99.99.
-fn executed_comment_prefix(text: &[u8]) -> Option<usize> {
-    let (marker, is_for_mariadb) = match text {
+/// The length of the prefix `/*!40101` or `/*M!100100`, if MariaDB executes the comment that it
+/// begins. MariaDB leaves the versions from 5.7 to 9.99 to MySQL, and no server has version
+/// 99.99.99.
+fn executed_comment_prefix_length(text: &[u8]) -> Option<usize> {
+    let (marker_length, is_for_mariadb) = match text {
         [b'/', b'*', b'!', ..] => (3, false),
         [b'/', b'*', b'M', b'!', ..] => (4, true),
         _ => return None,
     };
-    let digits = text[marker..]
+
+    let digits = text[marker_length..]
         .iter()
         .take(6)
         .take_while(|byte| byte.is_ascii_digit())
         .count();
     if digits < 5 {
-        return Some(marker);
+        return Some(marker_length);
     }
 
-    let version: u32 = decode(&text[marker..marker + digits]).parse().ok()?;
+    let version: u32 = decode_text(&text[marker_length..marker_length + digits])
+        .parse()
+        .ok()?;
     let is_ignored =
         version == 999_999 || (!is_for_mariadb && (50_700..=99_999).contains(&version));
-    (!is_ignored).then_some(marker + digits)
+    (!is_ignored).then_some(marker_length + digits)
 }
 
-/// The length of the quoted text at the beginning, with its quotes.
+/// The length of the quoted string at the beginning of `text`, including its quotes.
 fn quoted_length(text: &[u8], has_escapes: bool) -> usize {
     let quote = text[0];
     let escape = if has_escapes { b'\\' } else { quote };
@@ -242,12 +246,13 @@ fn quoted_length(text: &[u8], has_escapes: bool) -> usize {
     text.len()
 }
 
-/// Whether a backslash escapes the next character between such quotes.
+/// Whether a backslash escapes the next character between quotes of this kind.
 pub(super) const fn has_escapes(quote: u8, quoting: Quoting) -> bool {
     !quoting.no_backslash_escapes && (quote == b'\'' || (quote == b'"' && !quoting.ansi_quotes))
 }
 
-/// `--` begins a comment only before a blank or a control character.
+/// Whether `text` begins with `#` or `--`. The latter begins a comment only before whitespace or a
+/// control character.
 pub(super) const fn begins_line_comment(text: &[u8]) -> bool {
     matches!(text, [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ', ..])
 }

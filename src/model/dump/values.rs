@@ -2,21 +2,21 @@
 
 use std::ops::Range;
 
-use super::Statement;
+use super::DumpStatement;
 use super::meaning::ObjectName;
 use super::tokens::Tokens;
 
-/// The spans of the values of each row.
+/// Iterates over the rows of an `INSERT`, and yields the spans of each row's values.
 pub struct InsertedRows<'a> {
     tokens: Tokens<'a>,
-    /// Empty: the statement lists none.
+    /// The columns that the statement lists; empty if it lists none.
     pub columns: Vec<String>,
 }
 
 impl<'a> InsertedRows<'a> {
-    /// `table`: the name in `statement`.
+    /// `table` is the table name that was parsed from `statement`.
     #[must_use]
-    pub fn new(statement: &'a Statement, table: &ObjectName) -> Self {
+    pub fn new(statement: &'a DumpStatement, table: &ObjectName) -> Self {
         let mut tokens = statement.tokens();
         tokens.find(|token| token.end() == table.span.end);
 
@@ -41,7 +41,7 @@ impl Iterator for InsertedRows<'_> {
 
         let mut values = Vec::new();
         loop {
-            values.extend(self.tokens.list_element());
+            values.extend(self.tokens.skip_list_element());
             if self.tokens.next()?.is(")") {
                 return Some(values);
             }

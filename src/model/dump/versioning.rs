@@ -1,31 +1,33 @@
 //! Rows of system-versioned tables in a dump that was made by another version of MariaDB.
 
-use super::Statement;
+use super::DumpStatement;
 use super::meaning::ObjectName;
 use super::values::InsertedRows;
 
-/// The end of the period of a current row, before and from 11.5. Both have the same length.
-const END_OF_TIME: [&[u8]; 2] = [
+/// The timestamp that ends the period of a current row: before MariaDB 11.5, and from 11.5 on. Both
+/// have the same length.
+const CURRENT_ROW_END_LITERALS: [&[u8]; 2] = [
     b"'2038-01-19 03:14:07.999999'",
     b"'2106-02-07 06:28:15.999999'",
 ];
 
-/// The column with the end of each row's period.
+/// The column of a system-versioned table that holds the end of each row's period.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RowEnd {
+pub struct RowEndColumn {
     name: String,
-    /// Among the columns of the table. `None`: it is implicit.
+    /// The index among the table's columns. `None` if the column is implicit.
     position: Option<usize>,
 }
 
-impl RowEnd {
-    /// `None`: the statement creates no system-versioned table.
+impl RowEndColumn {
+    /// Finds the column in a `CREATE TABLE`. Returns `None` if the table is not system-versioned.
     #[must_use]
-    pub fn of_table(creation: &Statement) -> Option<Self> {
+    pub fn from_create_table(creation: &DumpStatement) -> Option<Self> {
         let mut tokens = creation.tokens();
         tokens.clone().find(|word| word.is("VERSIONING"))?;
 
-        let (mut depth, mut columns) = (0_u32, Vec::new());
+        let mut depth = 0_u32;
+        let mut columns = Vec::new();
         while let Some(token) = tokens.next() {
             match token.bytes {
                 b"(" => depth += 1,
@@ -41,15 +43,21 @@ impl RowEnd {
                 });
             }
         }
+
         Some(Self {
             name: "row_end".to_owned(),
             position: None,
         })
     }
 
-    /// Keeps the current rows of an `INSERT` current on a server whose timestamps end in 2106
-    /// (`is_extended`) or in 2038. No other column is changed.
-    pub fn adapt(&self, insert: &mut Statement, table: &ObjectName, is_extended: bool) {
+    /// Rewrites the row ends in an `INSERT`, so that current rows stay current on a server whose
+    /// timestamps end in 2106 (`ends_in_2106`) or in 2038. No other column is changed.
+    pub fn rewrite_current_rows(
+        &self,
+        insert: &mut DumpStatement,
+        table: &ObjectName,
+        ends_in_2106: bool,
+    ) {
         let rows = InsertedRows::new(insert, table);
         let is_row_end = |column: &String| column.eq_ignore_ascii_case(&self.name);
         let column = if rows.columns.is_empty() {
@@ -61,8 +69,8 @@ impl RowEnd {
 
         for span in ends {
             let value = &mut insert.text[span];
-            if value == END_OF_TIME[usize::from(!is_extended)] {
-                value.copy_from_slice(END_OF_TIME[usize::from(is_extended)]);
+            if value == CURRENT_ROW_END_LITERALS[usize::from(!ends_in_2106)] {
+                value.copy_from_slice(CURRENT_ROW_END_LITERALS[usize::from(ends_in_2106)]);
             }
         }
     }

@@ -9,16 +9,18 @@ use serde::{Deserialize, Serialize};
 
 use super::gitops::GitOps;
 use super::names::Ordinal;
-use super::operator::ApiGroup;
+use super::operator::OperatorApiGroup;
 
-pub use pod::{Container, ContainerEnd, ContainerState, LabelledRole, PARKED, Pod, RoleLabel};
+pub use pod::{
+    Container, ContainerState, ContainerTermination, LabelledRole, PARKED_FINALIZER, Pod, RoleLabel,
+};
 
 /// The label of every pod of a StatefulSet that holds its name. A Service can select one pod by it.
-pub const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
+pub const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// The label with the ordinal of a pod (Kubernetes 1.28 and later).
-pub const POD_INDEX: &str = "apps.kubernetes.io/pod-index";
+pub const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 /// The label with the zone of a node.
-pub const ZONE: &str = "topology.kubernetes.io/zone";
+pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,57 +29,66 @@ pub struct StatefulSet {
     pub namespace: String,
     pub uid: String,
     pub resource_version: String,
-    pub created: Option<Timestamp>,
-    pub deletion: Option<Timestamp>,
+    #[serde(rename = "created")]
+    pub created_at: Option<Timestamp>,
+    #[serde(rename = "deletion")]
+    pub deletion_timestamp: Option<Timestamp>,
     pub generation: i64,
-    /// Lower than `generation`: the controller has not acted on the last change yet.
+    /// If this is lower than `generation`, the controller has not acted on the last change yet.
     pub observed_generation: i64,
     /// `spec.replicas`.
     pub replicas: u32,
     /// `spec.ordinals.start`.
-    pub start: u32,
+    #[serde(rename = "start")]
+    pub start_ordinal: u32,
     pub current_revision: String,
     pub update_revision: String,
     pub update_strategy: UpdateStrategy,
-    /// `spec.updateStrategy.rollingUpdate.maxUnavailable`, a number or a percentage; none: one at a time.
+    /// `spec.updateStrategy.rollingUpdate.maxUnavailable`, a number or a percentage. `None` means
+    /// one pod at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<String>,
     /// Optional objects that the spec leaves out.
-    #[serde(default, skip_serializing_if = "Omits::is_nothing")]
-    pub omits: Omits,
+    #[serde(default, skip_serializing_if = "OmittedSpecFields::is_empty")]
+    #[serde(rename = "omits")]
+    pub omitted_fields: OmittedSpecFields,
     pub pod_management: PodManagement,
     /// `persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`: a scale-in deletes volumes.
     pub deletes_claims_when_scaled: bool,
-    /// `persistentVolumeClaimRetentionPolicy.whenDeleted` is `Delete`: the PVCs are deleted with the StatefulSet.
+    /// `persistentVolumeClaimRetentionPolicy.whenDeleted` is `Delete`: the PVCs are deleted with
+    /// the StatefulSet.
     #[serde(default)]
     pub deletes_claims_when_deleted: bool,
     pub service_name: String,
     pub selector: BTreeMap<String, String>,
     pub claim_templates: Vec<String>,
-    /// The controller among its `ownerReferences`.
-    pub owner: Option<Owner>,
-    pub layout: Layout,
+    /// The controller among the StatefulSet's `ownerReferences`.
+    pub owner: Option<ControllerRef>,
+    pub layout: PodLayout,
 }
 
-/// Optional objects that are missing in the spec of a StatefulSet. The API server adds none of them.
+/// Optional objects that are missing in the spec of a StatefulSet. The API server adds none of
+/// them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Omits {
-    pub ordinals: bool,
-    /// `updateStrategy.rollingUpdate`, although the type is given.
-    pub rolling_update: bool,
+pub struct OmittedSpecFields {
+    #[serde(rename = "ordinals")]
+    pub omits_ordinals: bool,
+    /// `updateStrategy.rollingUpdate` is missing, although the type is given.
+    #[serde(rename = "rollingUpdate")]
+    pub omits_rolling_update: bool,
 }
 
-impl Omits {
-    const fn is_nothing(&self) -> bool {
-        !self.ordinals && !self.rolling_update
+impl OmittedSpecFields {
+    const fn is_empty(&self) -> bool {
+        !self.omits_ordinals && !self.omits_rolling_update
     }
 }
 
 /// The object that created another one and controls it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Owner {
+pub struct ControllerRef {
     /// `GROUP/VERSION`.
     pub api_version: String,
     pub kind: String,
@@ -85,57 +96,59 @@ pub struct Owner {
     pub uid: String,
 }
 
-impl Owner {
-    /// The group, if this is a `MariaDB` object of mariadb-operator.
+impl ControllerRef {
+    /// The owner's API group, if it is a `MariaDB` object of mariadb-operator.
     #[must_use]
-    pub fn operator(&self) -> Option<ApiGroup> {
-        ApiGroup::of_api_version(&self.api_version).filter(|_| self.kind == "MariaDB")
+    pub fn operator_api_group(&self) -> Option<OperatorApiGroup> {
+        OperatorApiGroup::from_api_version(&self.api_version).filter(|_| self.kind == "MariaDB")
     }
 }
 
 impl StatefulSet {
-    /// Whether the StatefulSet runs a pod with this ordinal, `[start, start + replicas)`.
+    /// Whether the ordinal is in `[start_ordinal, start_ordinal + replicas)`, so that the
+    /// StatefulSet runs a pod for it.
     #[must_use]
-    pub fn wants(&self, ordinal: Ordinal) -> bool {
-        self.wanted().any(|wanted| wanted == ordinal)
+    pub fn includes_ordinal(&self, ordinal: Ordinal) -> bool {
+        self.desired_ordinals().any(|desired| desired == ordinal)
     }
 
     /// The ordinal that a PVC with this name belongs to, by the claim templates.
     #[must_use]
     pub fn ordinal_of_claim(&self, claim: &str) -> Option<Ordinal> {
-        let of = |template: &String| {
-            Ordinal::of_pod(
+        let ordinal_by_template = |template: &String| {
+            Ordinal::from_pod_name(
                 &self.name,
                 claim.strip_prefix(template.as_str())?.strip_prefix('-')?,
             )
         };
-        self.claim_templates.iter().find_map(of)
+        self.claim_templates.iter().find_map(ordinal_by_template)
     }
 
-    /// The PVCs of one ordinal, by the claim templates.
-    pub fn claims_of(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
-        let pod = ordinal.pod(&self.name);
+    /// The names of the PVCs of one ordinal, according to the claim templates.
+    pub fn claim_names(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
+        let pod = ordinal.pod_name(&self.name);
         self.claim_templates
             .iter()
             .map(move |template| format!("{template}-{pod}"))
     }
 
-    /// Those of them that the server uses. Others are mounted by sidecars only, and may contain anything.
-    pub fn server_claims_of(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
-        let pod = ordinal.pod(&self.name);
-        self.server_templates()
+    /// The names of the PVCs of one ordinal that the server mounts. The others are mounted only by
+    /// sidecars, and may contain anything.
+    pub fn server_claim_names(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
+        let pod = ordinal.pod_name(&self.name);
+        self.server_claim_templates()
             .map(move |template| format!("{template}-{pod}"))
     }
 
-    pub fn server_templates(&self) -> impl Iterator<Item = &String> {
+    pub fn server_claim_templates(&self) -> impl Iterator<Item = &String> {
         let mounts = &self.layout.mounts;
         self.claim_templates.iter().filter(|template| {
             mounts.is_empty() || mounts.iter().any(|mount| mount.volume == **template)
         })
     }
 
-    pub fn wanted(&self) -> impl Iterator<Item = Ordinal> + use<> {
-        (self.start..self.start.saturating_add(self.replicas)).map(Ordinal)
+    pub fn desired_ordinals(&self) -> impl Iterator<Item = Ordinal> + use<> {
+        (self.start_ordinal..self.start_ordinal.saturating_add(self.replicas)).map(Ordinal)
     }
 }
 
@@ -143,7 +156,7 @@ impl StatefulSet {
 #[serde(rename_all = "camelCase")]
 pub enum UpdateStrategy {
     OnDelete,
-    /// Pods with an ordinal of at least `start + partition` get the new revision.
+    /// Pods with an ordinal of at least `start_ordinal + partition` get the new revision.
     RollingUpdate {
         partition: u32,
     },
@@ -156,53 +169,63 @@ pub enum PodManagement {
     Parallel,
 }
 
-/// How a pod template runs MariaDB, written by hand or by a chart.
+/// How a pod template runs MariaDB, whether it was written by hand or by a chart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Layout {
-    /// The container that runs the server.
-    pub container: String,
+pub struct PodLayout {
+    /// The name of the container that runs the server.
+    #[serde(rename = "container")]
+    pub server_container: String,
     pub image: String,
-    /// Images of the other containers, init containers among them, by name.
+    /// The images of the other containers, including init containers, by container name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub other_images: BTreeMap<String, String>,
-    /// Mount paths of the database container, most likely data directory first.
+    /// The mounts of the database container, with the most likely data directory first.
     pub mounts: Vec<Mount>,
-    /// PVCs that the pod template itself names, by the volume of the database container: all pods mount the same ones.
+    /// The PVCs that the pod template itself names, by volume of the database container. All pods
+    /// mount the same ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub named_claims: BTreeMap<String, String>,
     /// Each pod has a directory of its own for its data (`subPathExpr`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub folder_by_pod: bool,
+    #[serde(rename = "folderByPod")]
+    pub has_subpath_per_pod: bool,
     /// A `preStop` hook runs before the container gets SIGTERM: it may shut the server down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub pre_stop: bool,
-    /// A statement in a command or `postStart` hook of the template that would make a replica a primary.
+    #[serde(rename = "preStop")]
+    pub has_pre_stop_hook: bool,
+    /// A statement in a command or `postStart` hook of the template that would make a replica a
+    /// primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoting_statement: Option<String>,
-    /// Switches by which the template itself would bootstrap a new cluster, in command, args and env.
+    /// Switches by which the template itself would bootstrap a new cluster, in command, args and
+    /// env.
     pub bootstrap_switches: Vec<String>,
     /// The chart that created the template, by its labels, paths and variables.
     pub chart: Option<Chart>,
-    /// Signs of Galera in the template (a port, an argument, a variable): only used if no server responds.
-    pub galera_signs: Vec<String>,
+    /// Signs of Galera in the template (a port, an argument, a variable): only used if no server
+    /// responds.
+    #[serde(rename = "galeraSigns")]
+    pub galera_indicators: Vec<String>,
     /// Until the startup probe has succeeded once, the liveness probe is not run.
     pub startup_probe: Option<Probe>,
     pub liveness_probe: Option<Probe>,
     /// A container beside the server forwards SQL clients to it, such as ProxySQL.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub proxied: bool,
+    #[serde(rename = "proxied")]
+    pub has_sql_proxy: bool,
     /// The only node on which a pod can run: the template names it, or there is no other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[serde(rename = "node")]
+    pub pinned_node: Option<String>,
     /// The labels of the template.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pod_labels: BTreeMap<String, String>,
 }
 
-impl Layout {
-    /// Containers beside the server's that have its image.
-    pub fn same_image(&self) -> impl Iterator<Item = &str> {
+impl PodLayout {
+    /// The names of the other containers that have the same image as the server.
+    pub fn containers_with_server_image(&self) -> impl Iterator<Item = &str> {
         self.other_images
             .iter()
             .filter(|(_, image)| **image == self.image)
@@ -210,21 +233,21 @@ impl Layout {
     }
 }
 
-/// A chart by Bitnami.
+/// A Helm chart by Bitnami.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Chart {
     pub kind: ChartKind,
-    /// From the label `helm.sh/chart`.
+    /// The chart version, from the label `helm.sh/chart`.
     pub version: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ChartKind {
-    /// `mariadb-galera`.
+    /// The chart `mariadb-galera`.
     BitnamiGalera,
-    /// `mariadb`: one server, or a StatefulSet for the primary and one for the replicas.
+    /// The chart `mariadb`: one server, or a StatefulSet for the primary and one for the replicas.
     Bitnami,
 }
 
@@ -238,33 +261,36 @@ impl ChartKind {
     }
 }
 
-/// When the kubelet ends a container whose probe fails. Times in seconds.
+/// A startup or liveness probe, which decides when the kubelet kills a container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Probe {
-    pub initial_delay: u32,
-    pub period: u32,
-    pub failures: u32,
-    /// How it checks the container.
-    pub handler: Handler,
+    #[serde(rename = "initialDelay")]
+    pub initial_delay_seconds: u32,
+    #[serde(rename = "period")]
+    pub period_seconds: u32,
+    #[serde(rename = "failures")]
+    pub failure_threshold: u32,
+    pub handler: ProbeHandler,
 }
 
 /// How a probe checks a container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Handler {
-    /// Its command, words joined by blanks.
+pub enum ProbeHandler {
+    /// The probe's command, with its words joined by spaces.
     Exec(String),
     /// A connection to a port, HTTP or gRPC, with the path if there is one.
     Network(String),
 }
 
 impl Probe {
-    /// Seconds from the start of the container to its end if the probe never succeeds.
+    /// The seconds from the start of the container until the kubelet kills it, if the probe never
+    /// succeeds.
     #[must_use]
-    pub const fn patience(&self) -> u32 {
-        self.initial_delay
-            .saturating_add(self.period.saturating_mul(self.failures))
+    pub const fn seconds_until_kill(&self) -> u32 {
+        self.initial_delay_seconds
+            .saturating_add(self.period_seconds.saturating_mul(self.failure_threshold))
     }
 }
 
@@ -274,7 +300,8 @@ pub struct Mount {
     pub path: String,
     pub volume: String,
     pub source: VolumeSource,
-    /// The PVC that the template itself names. From a claim template, each pod gets its own.
+    /// The PVC that the template itself names. `None` with a claim template, from which each pod
+    /// gets its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
 }
@@ -282,7 +309,7 @@ pub struct Mount {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum VolumeSource {
-    /// From a claim template, or a PVC that the pod names.
+    /// A PVC, either from a claim template or named by the pod.
     Claim,
     /// An `emptyDir` or another volume that is deleted together with the pod.
     EmptyDir,
@@ -300,32 +327,40 @@ pub struct Claim {
     pub name: String,
     pub uid: String,
     pub phase: String,
-    /// If a pod uses it, the data is deleted when that pod stops (safety B11).
-    pub deletion: Option<Timestamp>,
-    /// The pod among its `ownerReferences`: the PVC is deleted with it (safety B2).
+    /// Set while the PVC is being deleted. If a pod uses it, the data is deleted when that pod
+    /// stops (safety B11).
+    #[serde(rename = "deletion")]
+    pub deletion_timestamp: Option<Timestamp>,
+    /// The pod among the PVC's `ownerReferences`. The PVC is deleted together with it (safety B2).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deleted_with: Option<String>,
+    #[serde(rename = "deletedWith")]
+    pub owner_pod: Option<String>,
     pub capacity: Option<String>,
     pub storage_class: Option<String>,
     /// `spec.accessModes`: which other nodes and pods may mount it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access_modes: Vec<String>,
-    pub volume: Option<String>,
-    /// The node that the scheduler chose for the volume: it is there, or was created for it.
+    #[serde(rename = "volume")]
+    pub volume_name: Option<String>,
+    /// The node that the scheduler selected for the volume: the volume is on that node, or was
+    /// created for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
-    /// Whether the volume is on the disk of that node. `None`: unknown; it is read only if the node is not in service.
+    #[serde(rename = "node")]
+    pub selected_node: Option<String>,
+    /// Whether the volume is on the disk of `selected_node`. `None` if unknown; this is read only
+    /// if that node is not in service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_local: Option<bool>,
-    /// The provisioner of its volumes. Without one, no other volume is created.
+    /// The provisioner of the PVC's volumes. Without one, no replacement volume is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provisioner: Option<String>,
 }
 
 impl Claim {
-    /// Whether only one pod can use it at a time, also on the same node: a second one is not scheduled.
+    /// Whether only one pod can use the PVC at a time, even on the same node. A second pod is not
+    /// scheduled.
     #[must_use]
-    pub fn is_for_one_pod(&self) -> bool {
+    pub fn is_read_write_once_pod(&self) -> bool {
         self.access_modes
             .iter()
             .any(|mode| mode == "ReadWriteOncePod")
@@ -337,22 +372,23 @@ impl Claim {
 pub struct Node {
     pub name: String,
     pub ready: NodeReady,
-    pub cordoned: bool,
+    #[serde(rename = "cordoned")]
+    pub is_cordoned: bool,
     pub taints: Vec<String>,
-    /// Its label [`ZONE`].
+    /// The value of the node's [`ZONE_LABEL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
 
 /// The taint by which a user confirms that a node is off.
-pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 
 impl Node {
     #[must_use]
     pub fn is_out_of_service(&self) -> bool {
         self.taints
             .iter()
-            .any(|taint| taint.starts_with(OUT_OF_SERVICE))
+            .any(|taint| taint.starts_with(OUT_OF_SERVICE_TAINT))
     }
 }
 
@@ -362,7 +398,7 @@ pub enum NodeReady {
     Yes,
     /// The kubelet reports that the node is not ready.
     No(String),
-    /// The kubelet has not reported since then. The node may still run (safety F1).
+    /// The kubelet has not reported since this time. The node may still run (safety F1).
     #[serde(rename = "silent")]
     Unresponsive {
         since: Option<Timestamp>,
@@ -373,25 +409,28 @@ pub enum NodeReady {
 #[serde(rename_all = "camelCase")]
 pub struct Service {
     pub name: String,
-    pub headless: bool,
+    #[serde(rename = "headless")]
+    pub is_headless: bool,
     pub selector: BTreeMap<String, String>,
-    pub publishes_not_ready: bool,
-    /// Where it can be reached: cluster IPs, external IPs, and those of its load balancer.
+    #[serde(rename = "publishesNotReady")]
+    pub publishes_not_ready_addresses: bool,
+    /// The addresses of the Service: cluster IPs, external IPs, and those of its load balancer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<String>,
     /// `spec.externalName`: the Service is another name for this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_name: Option<String>,
-    /// What applies it from a repository.
+    /// The GitOps tool that applies the Service, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gitops: Option<GitOps>,
 }
 
 impl Service {
-    /// Whether its name says that clients only read through it: it may lead to a replica.
+    /// Whether the Service's name says that clients only read through it, so that it may lead to a
+    /// replica.
     #[must_use]
     pub fn is_for_readers(&self) -> bool {
-        const WORDS: [&str; 14] = [
+        const READER_WORDS: [&str; 14] = [
             "read",
             "reads",
             "reader",
@@ -409,7 +448,7 @@ impl Service {
         ];
         self.name
             .split(['-', '.', '_'])
-            .any(|word| WORDS.contains(&word.to_lowercase().as_str()))
+            .any(|word| READER_WORDS.contains(&word.to_lowercase().as_str()))
     }
 }
 
@@ -417,11 +456,12 @@ impl Service {
 #[serde(rename_all = "camelCase")]
 pub struct EndpointSlice {
     pub service: String,
-    /// Pod name and whether it receives traffic.
+    /// For each pod name, whether that pod receives traffic.
     pub endpoints: BTreeMap<String, bool>,
-    /// The addresses of endpoints without a pod, which were written by hand.
+    /// The addresses of manually written endpoints that have no pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub addresses: BTreeMap<String, bool>,
+    #[serde(rename = "addresses")]
+    pub manual_addresses: BTreeMap<String, bool>,
 }
 
 /// An event of one of the cluster's objects that may show a problem.
@@ -432,5 +472,6 @@ pub struct Event {
     pub reason: String,
     pub message: String,
     pub count: u32,
-    pub last: Option<Timestamp>,
+    #[serde(rename = "last")]
+    pub last_seen_at: Option<Timestamp>,
 }

@@ -5,60 +5,76 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The finalizer that keeps the object of a pod whose server has stopped: as long as it exists, the StatefulSet creates no other pod.
-pub const PARKED: &str = "kubectl-mariadb/parked";
+/// The finalizer that keeps the object of a pod whose server has stopped. As long as that object
+/// exists, the StatefulSet creates no new pod.
+pub const PARKED_FINALIZER: &str = "kubectl-mariadb/parked";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pod {
     pub name: String,
     pub uid: String,
-    pub created: Timestamp,
-    /// When its grace period is over; of a pod that is being deleted.
-    pub deletion: Option<Timestamp>,
-    /// It has the finalizer [`PARKED`].
+    #[serde(rename = "created")]
+    pub created_at: Timestamp,
+    /// For a pod that is being deleted: when its grace period ends.
+    #[serde(rename = "deletion")]
+    pub deletion_timestamp: Option<Timestamp>,
+    /// The pod has the finalizer [`PARKED_FINALIZER`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub parked: bool,
+    #[serde(rename = "parked")]
+    pub has_parked_finalizer: bool,
     /// `deletionGracePeriodSeconds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deletion_grace: Option<u32>,
+    #[serde(rename = "deletionGrace")]
+    pub deletion_grace_seconds: Option<u32>,
     /// `terminationGracePeriodSeconds`: how long its containers may take to stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub grace: Option<u32>,
+    #[serde(rename = "grace")]
+    pub termination_grace_seconds: Option<u32>,
     pub node: Option<String>,
     pub ip: Option<String>,
     pub phase: String,
-    /// Condition `Ready`.
-    pub ready: bool,
-    /// Why it is not scheduled, from condition `PodScheduled` (reason: message).
-    pub unscheduled: Option<String>,
-    /// `status.reason` and message of the pod as a whole: `Evicted: The node was low on resource: …`.
-    pub reason: Option<String>,
-    /// Label `controller-revision-hash`.
+    /// The pod's `Ready` condition is true.
+    #[serde(rename = "ready")]
+    pub is_ready: bool,
+    /// Why the pod is not scheduled, as `reason: message` from its `PodScheduled` condition.
+    #[serde(rename = "unscheduled")]
+    pub unscheduled_reason: Option<String>,
+    /// `status.reason` and message of the pod as a whole: `Evicted: The node was low on resource:
+    /// …`.
+    #[serde(rename = "reason")]
+    pub status_reason: Option<String>,
+    /// The value of the label `controller-revision-hash`.
     pub revision: Option<String>,
-    /// The role in a label: only a hint, which may be wrong.
-    pub role: Option<RoleLabel>,
-    /// Its labels, except those that the StatefulSet controller sets.
+    /// The label that names the server's role. It is only a hint, and may be wrong.
+    #[serde(rename = "role")]
+    pub role_label: Option<RoleLabel>,
+    /// The pod's labels, except those that the StatefulSet controller sets.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     pub containers: Vec<Container>,
     pub init_containers: Vec<Container>,
-    /// Names of the PVCs that it mounts.
-    pub claims: Vec<String>,
+    /// The names of the PVCs that the pod mounts.
+    #[serde(rename = "claims")]
+    pub claim_names: Vec<String>,
 }
 
 impl Pod {
-    /// The init containers that a container of the pod waits for. Once it has been started, those that run are sidecars
-    /// (`restartPolicy: Always`) and do not block it.
+    /// The init containers that `container` is waiting for. Once it has started, running init
+    /// containers are sidecars (`restartPolicy: Always`) and do not block it.
     #[must_use]
-    pub fn init_containers_before(&self, container: &str) -> &[Container] {
-        let waits = |state: &ContainerState| match state {
+    pub fn init_containers_awaited_by(&self, container: &str) -> &[Container] {
+        let is_waiting_for_init = |state: &ContainerState| match state {
             ContainerState::Waiting { reason, .. } => reason == "PodInitializing",
             ContainerState::Unreported => true,
             ContainerState::Running { .. } | ContainerState::Terminated(_) => false,
         };
-        let found = self.containers.iter().find(|own| own.name == container);
-        if found.is_none_or(|own| waits(&own.state)) {
+
+        let found = self
+            .containers
+            .iter()
+            .find(|candidate| candidate.name == container);
+        if found.is_none_or(|candidate| is_waiting_for_init(&candidate.state)) {
             &self.init_containers
         } else {
             &[]
@@ -69,26 +85,28 @@ impl Pod {
     /// last one that runs. Those that run before it are sidecars.
     #[must_use]
     pub fn blocking_init_container(&self, container: &str) -> Option<&Container> {
-        let candidates = || self.init_containers_before(container).iter();
+        let candidates = || self.init_containers_awaited_by(container).iter();
         let is_running = |init: &&Container| matches!(init.state, ContainerState::Running { .. });
         candidates()
             .find(|init| init.failed_exit_code().is_some())
             .or_else(|| candidates().rfind(is_running))
     }
 
-    /// Whether its node reports that this container has ended, or all of them.
+    /// Whether the node reports that this container, or the whole pod, has terminated.
     #[must_use]
     pub fn has_ended(&self, container: &str) -> bool {
-        let ended = |own: &Container| {
-            own.name == container && matches!(own.state, ContainerState::Terminated(_))
+        let is_terminated = |candidate: &Container| {
+            candidate.name == container && matches!(candidate.state, ContainerState::Terminated(_))
         };
-        matches!(self.phase.as_str(), "Succeeded" | "Failed") || self.containers.iter().any(ended)
+        matches!(self.phase.as_str(), "Succeeded" | "Failed")
+            || self.containers.iter().any(is_terminated)
     }
 
-    /// Whether its server has ended, and the finalizer [`PARKED`] keeps the StatefulSet from starting another one.
+    /// Whether the pod's server has terminated, and [`PARKED_FINALIZER`] keeps the StatefulSet from
+    /// starting another one.
     #[must_use]
     pub fn is_parked(&self, container: &str) -> bool {
-        self.parked && self.deletion.is_some() && self.has_ended(container)
+        self.has_parked_finalizer && self.deletion_timestamp.is_some() && self.has_ended(container)
     }
 }
 
@@ -109,14 +127,16 @@ pub enum LabelledRole {
 }
 
 impl RoleLabel {
-    /// A label whose key ends in `role`, with a value that names the role of a database server.
+    /// Recognizes a role label: its key ends in `role`, and its value names the role of a database
+    /// server.
     #[must_use]
-    pub fn read(key: &str, value: &str) -> Option<Self> {
+    pub fn from_label(key: &str, value: &str) -> Option<Self> {
         let role = match value.to_ascii_lowercase().as_str() {
             "primary" | "master" | "leader" => LabelledRole::Primary,
             "replica" | "secondary" | "slave" => LabelledRole::Replica,
             _ => return None,
         };
+
         let is_role = key.rsplit('/').next() == Some("role");
         is_role.then(|| Self {
             key: key.to_owned(),
@@ -132,27 +152,33 @@ pub struct Container {
     pub name: String,
     pub image: String,
     pub image_id: String,
-    pub ready: bool,
-    /// Its startup probe has succeeded, or it has none. `None`: the node did not report that.
-    pub started: Option<bool>,
-    pub restarts: u32,
+    #[serde(rename = "ready")]
+    pub is_ready: bool,
+    /// The container's startup probe has succeeded, or it has none. `None` if the node did not
+    /// report this.
+    #[serde(rename = "started")]
+    pub has_started: Option<bool>,
+    #[serde(rename = "restarts")]
+    pub restart_count: u32,
     pub state: ContainerState,
-    pub last_end: Option<ContainerEnd>,
+    #[serde(rename = "lastEnd")]
+    pub last_termination: Option<ContainerTermination>,
 }
 
 impl Container {
-    /// The exit code of its last run, if that failed and the container has not been restarted yet.
+    /// The exit code of the container's last run, if that run failed and the container has not been
+    /// restarted yet.
     #[must_use]
     pub fn failed_exit_code(&self) -> Option<i32> {
         let end = match &self.state {
             ContainerState::Terminated(end) => end,
-            ContainerState::Waiting { .. } => self.last_end.as_ref()?,
+            ContainerState::Waiting { .. } => self.last_termination.as_ref()?,
             ContainerState::Running { .. } | ContainerState::Unreported => return None,
         };
         (end.exit_code != 0).then_some(end.exit_code)
     }
 
-    /// One clause about a [`Pod::blocking_init_container`].
+    /// Describes this container in one clause, as the result of [`Pod::blocking_init_container`].
     #[must_use]
     pub fn describe_as_init(&self) -> String {
         match self.failed_exit_code() {
@@ -172,19 +198,20 @@ pub enum ContainerState {
     Running {
         since: Option<Timestamp>,
     },
-    Terminated(ContainerEnd),
-    /// The node has reported nothing about it.
+    Terminated(ContainerTermination),
+    /// The node has not reported a state for the container.
     Unreported,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ContainerEnd {
+pub struct ContainerTermination {
     pub exit_code: i32,
     pub signal: Option<i32>,
     /// `OOMKilled`, `Error`, `Completed` …
     pub reason: String,
-    /// When this run had begun.
-    pub started: Option<Timestamp>,
-    pub at: Option<Timestamp>,
+    #[serde(rename = "started")]
+    pub started_at: Option<Timestamp>,
+    #[serde(rename = "at")]
+    pub finished_at: Option<Timestamp>,
 }

@@ -14,22 +14,29 @@ pub struct OperatorBackup {
     pub kind: BackupKind,
     pub name: String,
     pub uid: String,
-    pub created: Option<Timestamp>,
-    /// `spec.schedule.cron`; `None`: it runs once.
+    #[serde(rename = "created")]
+    pub created_at: Option<Timestamp>,
+    /// `spec.schedule.cron`. `None` if the backup runs once.
     pub schedule: Option<String>,
-    /// `spec.schedule.suspend`: a template, or switched off.
-    pub suspended: bool,
-    /// Where its files are, as `backup list` accepts it.
+    /// `spec.schedule.suspend`: the object is only a template, or its schedule is switched off.
+    #[serde(rename = "suspended")]
+    pub is_suspended: bool,
+    /// Where the backup's files are stored, in the form that `backup list` accepts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<String>,
-    /// Condition `Complete`. Up to 26.6 it is `True` also when the job has failed; only its reason shows that.
-    pub complete: Option<Condition>,
-    /// `status.lastScheduleTime` of a `PhysicalBackup`: begun, not done.
+    /// The `Complete` condition. Up to 26.6 it is `True` even if the Job failed; only its reason
+    /// shows the failure.
+    #[serde(rename = "complete")]
+    pub complete_condition: Option<Condition>,
+    /// `status.lastScheduleTime` of a `PhysicalBackup`: when the last run began, not when it
+    /// finished.
     pub last_scheduled: Option<Timestamp>,
-    /// When a temporary copy of it last made a backup. The copy was deleted with its Job.
+    /// When a temporary copy of this object last made a backup. The copy was deleted together with
+    /// its Job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub copy_succeeded: Option<Timestamp>,
-    /// The jobs of it that still exist; Kubernetes keeps a few. A volume snapshot has none.
+    #[serde(rename = "copySucceeded")]
+    pub copy_succeeded_at: Option<Timestamp>,
+    /// The backup's Jobs that still exist; Kubernetes keeps a few. A volume snapshot has none.
     pub runs: Fact<Vec<BackupRun>>,
 }
 
@@ -43,18 +50,18 @@ pub enum BackupKind {
 }
 
 impl BackupKind {
-    /// The kind of the object.
+    /// The Kubernetes kind of the backup object.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub const fn kind_name(self) -> &'static str {
         match self {
             Self::Logical => "Backup",
             Self::Physical => "PhysicalBackup",
         }
     }
 
-    /// The plural name of its resource.
+    /// The plural resource name of this kind in the API.
     #[must_use]
-    pub const fn resource(self) -> &'static str {
+    pub const fn resource_name(self) -> &'static str {
         match self {
             Self::Logical => "backups",
             Self::Physical => "physicalbackups",
@@ -67,54 +74,64 @@ impl BackupKind {
 #[serde(rename_all = "camelCase")]
 pub struct BackupRun {
     pub job: String,
-    pub started: Option<Timestamp>,
-    pub end: RunEnd,
+    #[serde(rename = "started")]
+    pub started_at: Option<Timestamp>,
+    #[serde(rename = "end")]
+    pub state: BackupRunState,
 }
 
-/// How a job ended.
+/// Whether a backup Job is running, has succeeded or has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum RunEnd {
+pub enum BackupRunState {
     Running,
-    Succeeded { at: Option<Timestamp> },
-    Failed { at: Option<Timestamp>, why: String },
+    Succeeded {
+        at: Option<Timestamp>,
+    },
+    Failed {
+        at: Option<Timestamp>,
+        #[serde(rename = "why")]
+        reason: String,
+    },
 }
 
 impl OperatorBackup {
-    /// When it last succeeded, by its jobs or, if none exists any more, by its condition. This only shows that a file was written, not that
-    /// it can be restored.
+    /// When the backup last succeeded, according to its Jobs or, if none is left, its condition.
+    /// This shows only that a file was written, not that it can be restored.
     #[must_use]
     pub fn last_success(&self) -> Option<Timestamp> {
-        let by_jobs = self.jobs().iter().filter_map(|run| match run.end {
-            RunEnd::Succeeded { at } => at,
-            RunEnd::Running | RunEnd::Failed { .. } => None,
+        let job_successes = self.known_runs().iter().filter_map(|run| match run.state {
+            BackupRunState::Succeeded { at } => at,
+            BackupRunState::Running | BackupRunState::Failed { .. } => None,
         });
-        let own = by_jobs.max().or_else(|| {
-            let condition = self
-                .complete
-                .as_ref()
-                .filter(|condition| condition.holds == Some(true) && !condition.says_failed())?;
-            condition.since.filter(|_| self.jobs().is_empty())
+        let own_success = job_successes.max().or_else(|| {
+            let condition = self.complete_condition.as_ref().filter(|condition| {
+                condition.status == Some(true) && !condition.reports_failure()
+            })?;
+            condition.since.filter(|_| self.known_runs().is_empty())
         });
-        own.max(self.copy_succeeded)
+
+        own_success.max(self.copy_succeeded_at)
     }
 
-    /// The newest run or, where no job is left, the condition, if it failed: when, and why.
+    /// The time and reason of the failure, if the newest finished run failed. If no finished Job is
+    /// left, the condition decides.
     #[must_use]
     pub fn last_failure(&self) -> Option<(Option<Timestamp>, String)> {
         let newest = self
-            .jobs()
+            .known_runs()
             .iter()
-            .filter(|run| run.end != RunEnd::Running)
-            .max_by_key(|run| run.started);
-        match newest.map(|run| &run.end) {
-            Some(RunEnd::Failed { at, why }) => Some((*at, why.clone())),
+            .filter(|run| run.state != BackupRunState::Running)
+            .max_by_key(|run| run.started_at);
+
+        match newest.map(|run| &run.state) {
+            Some(BackupRunState::Failed { at, reason }) => Some((*at, reason.clone())),
             Some(_) => None,
             None => {
                 let condition = self
-                    .complete
+                    .complete_condition
                     .as_ref()
-                    .filter(|condition| condition.says_failed())?;
+                    .filter(|condition| condition.reports_failure())?;
                 Some((condition.since, condition.to_string()))
             }
         }
@@ -122,12 +139,13 @@ impl OperatorBackup {
 }
 
 impl OperatorBackup {
-    /// Whether it is scheduled, and has had no success for more than two intervals. A failure is reported as such.
+    /// Whether the backup is scheduled and has had no success for more than two intervals. A failed
+    /// backup is reported as failed instead.
     #[must_use]
-    pub fn is_late(&self, now: Timestamp) -> bool {
+    pub fn is_overdue_at(&self, now: Timestamp) -> bool {
         let is_idle =
             self.runs.known().is_ok() && !self.is_running() && self.last_failure().is_none();
-        let since = self.last_success().or(self.created);
+        let since = self.last_success().or(self.created_at);
         is_idle
             && self
                 .schedule
@@ -138,125 +156,32 @@ impl OperatorBackup {
 
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.jobs().iter().any(|run| run.end == RunEnd::Running)
+        self.known_runs()
+            .iter()
+            .any(|run| run.state == BackupRunState::Running)
     }
 
-    fn jobs(&self) -> &[BackupRun] {
+    fn known_runs(&self) -> &[BackupRun] {
         self.runs.known().map_or(&[], Vec::as_slice)
     }
 }
 
 impl Condition {
-    /// Whether a condition `Complete` reports a failure, whatever its status: up to 26.6 a failed job is shown as
-    /// `True` with the reason `JobFailed`, and a failed scheduled dump with a wrong reason and the message `Failed`.
+    /// Whether a condition `Complete` reports a failure, whatever its status: up to 26.6 a failed
+    /// job is shown as `True` with the reason `JobFailed`, and a failed scheduled dump with a wrong
+    /// reason and the message `Failed`.
     #[must_use]
-    pub fn says_failed(&self) -> bool {
-        (self.reason.ends_with("Failed") || self.message == "Failed") && !self.waits_for_ready()
+    pub fn reports_failure(&self) -> bool {
+        (self.reason.ends_with("Failed") || self.message == "Failed")
+            && !self.is_waiting_for_cluster()
     }
 
-    /// Whether a backup has not begun because the operator does not call the cluster ready.
+    /// Whether a backup has not begun because the operator does not consider the cluster ready.
     #[must_use]
-    pub fn waits_for_ready(&self) -> bool {
-        self.holds == Some(false) && self.message.contains("MariaDB not ready")
+    pub fn is_waiting_for_cluster(&self) -> bool {
+        self.status == Some(false) && self.message.contains("MariaDB not ready")
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(hour: i8) -> Option<Timestamp> {
-        Some(format!("2026-11-20T{hour:02}:00:00Z").parse().unwrap())
-    }
-
-    fn run(hour: i8, end: RunEnd) -> BackupRun {
-        BackupRun {
-            job: format!("nightly-{hour}"),
-            started: at(hour),
-            end,
-        }
-    }
-
-    fn backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) -> OperatorBackup {
-        let complete = complete.map(|(holds, reason, message)| Condition {
-            name: "Complete".into(),
-            holds: Some(holds),
-            reason: reason.into(),
-            message: message.into(),
-            since: at(9),
-        });
-        OperatorBackup {
-            kind: BackupKind::Physical,
-            name: "nightly".into(),
-            uid: "1".into(),
-            created: at(0),
-            schedule: Some("0 3 * * *".into()),
-            suspended: false,
-            storage: None,
-            complete,
-            last_scheduled: None,
-            copy_succeeded: None,
-            runs: Fact::Known(runs),
-        }
-    }
-
-    #[test]
-    fn the_jobs_are_more_exact_than_the_condition() {
-        let failed = |hour| {
-            run(
-                hour,
-                RunEnd::Failed {
-                    at: at(hour),
-                    why: "BackoffLimitExceeded".into(),
-                },
-            )
-        };
-        let good = |hour| run(hour, RunEnd::Succeeded { at: at(hour) });
-        let shown_complete = Some((true, "JobFailed", "Failed"));
-        for (complete, runs, success, fails) in [
-            (Some((true, "JobComplete", "Success")), vec![], at(9), false),
-            (
-                Some((true, "JobComplete", "Success")),
-                vec![good(3), good(4)],
-                at(4),
-                false,
-            ),
-            (
-                Some((true, "JobComplete", "Success")),
-                vec![good(3), failed(5)],
-                at(3),
-                true,
-            ),
-            (shown_complete, vec![failed(5)], None, true),
-            (shown_complete, vec![], None, true),
-            // One retained failed job keeps the condition at Failed although later ones succeeded.
-            (shown_complete, vec![failed(3), good(4)], at(4), false),
-            (
-                Some((false, "CronJobScheduled", "Failed")),
-                vec![],
-                None,
-                true,
-            ),
-            (
-                Some((false, "Failed", "MariaDB not ready")),
-                vec![],
-                None,
-                false,
-            ),
-            (
-                Some((false, "JobRunning", "Running")),
-                vec![run(3, RunEnd::Running)],
-                None,
-                false,
-            ),
-            (None, vec![], None, false),
-        ] {
-            let backup = backup(complete, runs);
-            assert_eq!(
-                (backup.last_success(), backup.last_failure().is_some()),
-                (success, fails),
-                "{backup:?}"
-            );
-        }
-    }
-}
+mod tests;

@@ -1,14 +1,15 @@
 //! Spec and status of a `MariaDB` object of mariadb-operator, as far as decisions depend on them.
 //!
-//! Field names differ between releases (`automaticFailover` became `autoFailover`, `status.replicationStatus` became
-//! `status.replication.roles`, both in 25.10); the reader in `api` knows them all. A condition may be outdated: it is not refreshed in
-//! several phases, and there is no `observedGeneration`.
+//! Field names differ between releases (`automaticFailover` became `autoFailover`,
+//! `status.replicationStatus` became `status.replication.roles`, both in 25.10); the reader in
+//! `api` knows them all. A condition may be outdated: it is not refreshed in several phases, and
+//! there is no `observedGeneration`.
 
 mod backup;
-mod steering;
+mod control_settings;
 
-pub use backup::{BackupKind, BackupRun, OperatorBackup, RunEnd};
-pub use steering::Steering;
+pub use backup::{BackupKind, BackupRun, BackupRunState, OperatorBackup};
+pub use control_settings::OperatorControls;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,12 +19,12 @@ use serde::{Deserialize, Serialize};
 
 use super::gtid::Gtid;
 use super::names::Ordinal;
-use super::position::Position;
+use super::position::GaleraPosition;
 
 /// The API groups that serve `mariadbs`, all in version `v1alpha1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum ApiGroup {
+pub enum OperatorApiGroup {
     /// `k8s.mariadb.com`: since v0.0.26.
     MariaDb,
     /// `enterprise.mariadb.com`: the Enterprise Operator.
@@ -31,16 +32,17 @@ pub enum ApiGroup {
     /// `mariadb.mmontes.io`: v0.0.6 to v0.0.25.
     Mmontes,
     /// `database.mmontes.io`: up to v0.0.5.
-    FirstMmontes,
+    #[serde(rename = "firstMmontes")]
+    MmontesDatabase,
 }
 
-impl ApiGroup {
-    /// Newest first.
+impl OperatorApiGroup {
+    /// All API groups, newest first.
     pub const ALL: [Self; 4] = [
         Self::MariaDb,
         Self::Enterprise,
         Self::Mmontes,
-        Self::FirstMmontes,
+        Self::MmontesDatabase,
     ];
 
     #[must_use]
@@ -49,44 +51,47 @@ impl ApiGroup {
             Self::MariaDb => "k8s.mariadb.com",
             Self::Enterprise => "enterprise.mariadb.com",
             Self::Mmontes => "mariadb.mmontes.io",
-            Self::FirstMmontes => "database.mmontes.io",
+            Self::MmontesDatabase => "database.mmontes.io",
         }
     }
 
-    /// The group of `GROUP/VERSION`.
+    /// The API group of an `apiVersion` (`GROUP/VERSION`).
     #[must_use]
-    pub fn of_api_version(api_version: &str) -> Option<Self> {
+    pub fn from_api_version(api_version: &str) -> Option<Self> {
         let group = api_version.split('/').next()?;
         Self::ALL.into_iter().find(|known| known.name() == group)
     }
 }
 
-/// One `MariaDB` object.
+/// The parts of one `MariaDB` object that decisions depend on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperatorView {
-    pub group: ApiGroup,
+    pub group: OperatorApiGroup,
     pub name: String,
     pub namespace: String,
     pub uid: String,
-    /// Counts changes of the spec.
+    /// `metadata.generation`, which counts changes of the spec.
     #[serde(default)]
     pub generation: i64,
-    pub deletion: Option<Timestamp>,
+    #[serde(rename = "deletion")]
+    pub deletion_timestamp: Option<Timestamp>,
     pub spec: OperatorSpec,
     pub status: MariaDbStatus,
 }
 
-/// The spec.
+/// The spec of a `MariaDB` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperatorSpec {
-    /// `None`: the operator's default.
+    /// The server image. `None` for the operator's default.
     pub image: Option<String>,
     pub replicas: u32,
     /// `spec.suspend`: the operator does nothing, failover and recovery included.
-    pub suspended: bool,
-    /// `spec.updateStrategy.type`: `ReplicasFirstPrimaryLast` (the default), `RollingUpdate`, `OnDelete`, `Never`.
+    #[serde(rename = "suspended")]
+    pub is_suspended: bool,
+    /// `spec.updateStrategy.type`: `ReplicasFirstPrimaryLast` (the default), `RollingUpdate`,
+    /// `OnDelete`, `Never`.
     pub update_strategy: Option<String>,
     /// `spec.updateStrategy.rollingUpdate.partition`; heeded with `RollingUpdate` only.
     #[serde(default)]
@@ -98,25 +103,31 @@ pub struct OperatorSpec {
     pub auto_failover: Option<bool>,
     /// `galera.recovery.enabled`.
     pub recovery_enabled: Option<bool>,
-    /// `galera.recovery.forceClusterBootstrapInPod`: the next recovery bootstraps that pod, whatever data it has. The
-    /// operator never clears it.
-    pub force_bootstrap_in: Option<String>,
+    /// `galera.recovery.forceClusterBootstrapInPod`: the next recovery bootstraps that pod,
+    /// whatever data it has. The operator never clears it.
+    #[serde(rename = "forceBootstrapIn")]
+    pub force_bootstrap_pod: Option<String>,
     /// `galera.recovery.minClusterSize`, a number or a percentage.
     pub min_cluster_size: Option<String>,
-    /// `spec.maxScaleRef.name`: then the operator does no failover of its own.
-    pub max_scale: Option<String>,
+    /// `spec.maxScaleRef.name`. If it is set, the operator does no failover of its own.
+    #[serde(rename = "maxScale")]
+    pub max_scale_ref: Option<String>,
     /// Image of the init or agent container the operator puts into the pods: an operator image.
     pub data_plane_image: Option<String>,
-    /// `replication.replica.bootstrapFrom`: the `PhysicalBackup` after whose model the operator copies the data for a new replica.
+    /// `replication.replica.bootstrapFrom`: the `PhysicalBackup` that the operator uses as a
+    /// template when it copies the data for a new replica.
     #[serde(default)]
-    pub seeds_from: Option<String>,
-    /// `replication.replica.recovery.enabled`: the operator replaces the data of replicas whose replication has failed.
+    #[serde(rename = "seedsFrom")]
+    pub replica_bootstrap_backup: Option<String>,
+    /// `replication.replica.recovery.enabled`: the operator replaces the data of replicas whose
+    /// replication has failed.
     #[serde(default)]
     pub recovers_replicas: bool,
     /// `spec.maintenance`, while it is enabled (26.6 and later).
     #[serde(default)]
-    pub maintenance: Option<Maintenance>,
-    /// `spec.multiCluster.primary`, while that is enabled: the cluster from which the others replicate.
+    pub maintenance: Option<MaintenanceMode>,
+    /// `spec.multiCluster.primary`, while that is enabled: the cluster from which the others
+    /// replicate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_cluster: Option<String>,
     /// `spec.pointInTimeRecoveryRef.name`: the operator archives the binary logs of the primary.
@@ -127,38 +138,41 @@ pub struct OperatorSpec {
 /// What the operator's maintenance mode does. The operator enforces it every 10 s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Maintenance {
+pub struct MaintenanceMode {
     /// The Services select no pod.
-    pub cordon: bool,
+    #[serde(rename = "cordon")]
+    pub is_cordoned: bool,
     /// Existing connections are closed.
-    pub drains: bool,
+    #[serde(rename = "drains")]
+    pub drains_connections: bool,
     /// Every server is read-only.
     pub read_only: bool,
 }
 
-impl Maintenance {
-    /// Whether it limits clients.
+impl MaintenanceMode {
+    /// Whether the maintenance mode keeps clients from connecting or writing.
     #[must_use]
-    pub const fn shuts_out(self) -> bool {
-        self.cordon || self.read_only
+    pub const fn restricts_clients(self) -> bool {
+        self.is_cordoned || self.read_only
     }
 }
 
-impl fmt::Display for Maintenance {
-    /// `cordon, readOnly`.
+impl fmt::Display for MaintenanceMode {
+    /// Lists the enabled options, such as `cordon, readOnly`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [
-            ("cordon", self.cordon),
-            ("drainConnections", self.drains),
+            ("cordon", self.is_cordoned),
+            ("drainConnections", self.drains_connections),
             ("readOnly", self.read_only),
         ];
-        let on: Vec<&str> = parts
+        let enabled: Vec<&str> = parts
             .into_iter()
-            .filter(|(_, on)| *on)
+            .filter(|(_, is_on)| *is_on)
             .map(|(name, _)| name)
             .collect();
-        f.write_str(if on.is_empty() { "enabled" } else { "" })?;
-        f.write_str(&on.join(", "))
+
+        f.write_str(if enabled.is_empty() { "enabled" } else { "" })?;
+        f.write_str(&enabled.join(", "))
     }
 }
 
@@ -168,11 +182,11 @@ impl fmt::Display for Maintenance {
 pub enum ClusterMode {
     Galera,
     Replication,
-    /// One server.
+    /// A single server.
     Standalone,
 }
 
-/// The status.
+/// The status of a `MariaDB` object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MariaDbStatus {
@@ -181,16 +195,20 @@ pub struct MariaDbStatus {
     pub current_primary_index: Option<Ordinal>,
     /// Since when the primary has been failing, as the operator counts before a failover.
     pub primary_failing_since: Option<Timestamp>,
-    /// `Primary`, `Replica`, `PrimaryReplica`, `Unknown` by pod; before 25.10 `Master`, `Slave`, `NotConfigured`.
+    /// The role of each pod: `Primary`, `Replica`, `PrimaryReplica` or `Unknown`; before 25.10
+    /// `Master`, `Slave` or `NotConfigured`.
     pub roles: BTreeMap<String, String>,
-    /// Kept after a recovery has ended: its presence does not mean that one is running.
+    /// The state of the last Galera recovery. It is kept after the recovery has ended, so its
+    /// presence does not mean that one is running.
     pub recovery: Option<GaleraRecovery>,
     /// `status.scaleOutInitialIndex`: set only while a replication scale-out runs.
     pub scale_out_from: Option<Ordinal>,
-    pub server_certificate_ends: Option<Timestamp>,
+    #[serde(rename = "serverCertificateEnds")]
+    pub server_certificate_not_after: Option<Timestamp>,
     /// `status.pointInTimeRecovery.lastArchivedGtid`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_archived: Option<Gtid>,
+    #[serde(rename = "lastArchived")]
+    pub last_archived_gtid: Option<Gtid>,
 }
 
 /// `status.galeraRecovery`.
@@ -198,19 +216,22 @@ pub struct MariaDbStatus {
 #[serde(rename_all = "camelCase")]
 pub struct GaleraRecovery {
     /// What the agents read in each `grastate.dat`.
-    pub states: BTreeMap<String, RecordedState>,
+    #[serde(rename = "states")]
+    pub grastates: BTreeMap<String, RecordedGrastate>,
     /// What the recovery jobs found by `--wsrep-recover`.
-    pub recovered: BTreeMap<String, Position>,
+    #[serde(rename = "recovered")]
+    pub recovered_positions: BTreeMap<String, GaleraPosition>,
     pub bootstrap_pod: Option<String>,
     pub bootstrap_at: Option<Timestamp>,
-    pub pods_restarted: bool,
+    #[serde(rename = "podsRestarted")]
+    pub has_restarted_pods: bool,
 }
 
 /// One entry of `status.galeraRecovery.state`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RecordedState {
-    pub position: Position,
+pub struct RecordedGrastate {
+    pub position: GaleraPosition,
     pub safe_to_bootstrap: bool,
 }
 
@@ -218,24 +239,25 @@ pub struct RecordedState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// `Ready`, `GaleraReady`, `Updated`, `Complete` …
+    /// The condition's type, such as `Ready`, `GaleraReady`, `Updated` or `Complete`.
     pub name: String,
-    /// `None`: `Unknown`.
-    pub holds: Option<bool>,
+    /// Whether the condition is `True` or `False`; `None` if it is `Unknown`.
+    #[serde(rename = "holds")]
+    pub status: Option<bool>,
     pub reason: String,
     pub message: String,
     pub since: Option<Timestamp>,
 }
 
 impl fmt::Display for Condition {
-    /// `False (SwitchPrimary: Switching primary to 'db-0')`.
+    /// Formats the condition as `False (SwitchPrimary: Switching primary to 'db-0')`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let holds = match self.holds {
+        let status = match self.status {
             Some(true) => "True",
             Some(false) => "False",
             None => "Unknown",
         };
-        write!(f, "{holds} ({}: {})", self.reason, self.message)
+        write!(f, "{status} ({}: {})", self.reason, self.message)
     }
 }
 
@@ -251,14 +273,15 @@ impl MariaDbStatus {
     #[must_use]
     pub fn is_suspended(&self) -> bool {
         self.condition("Ready")
-            .is_some_and(|ready| ready.holds == Some(false) && ready.reason == "Suspended")
+            .is_some_and(|ready| ready.status == Some(false) && ready.reason == "Suspended")
     }
 
-    /// Whether a condition exists and is False: so the operator shows that something is in progress.
+    /// Whether the condition exists and is False, which is how the operator shows that something is
+    /// in progress.
     #[must_use]
-    pub fn denies(&self, name: &str) -> bool {
+    pub fn is_condition_false(&self, name: &str) -> bool {
         self.condition(name)
-            .is_some_and(|condition| condition.holds == Some(false))
+            .is_some_and(|condition| condition.status == Some(false))
     }
 }
 
@@ -281,11 +304,12 @@ impl OperatorVersion {
         }
     }
 
-    /// The version in the tag of an image; `None`: a digest, `latest`, or a custom tag.
+    /// The version in the tag of an image. `None` for a digest, `latest`, or a custom tag.
     #[must_use]
-    pub fn of_image(image: &str) -> Option<Self> {
+    pub fn from_image(image: &str) -> Option<Self> {
         let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
-        // Behind a colon of a port there is a path.
+        // If the colon belongs to a registry port, a path follows it, which does not parse as a
+        // version.
         let number = tag.trim_start_matches('v').split(['-', '+']).next()?;
         let mut parts = number.split('.').map(|part| part.parse::<u32>().ok());
         let version = Self::new(parts.next()??, parts.next()??, parts.next()??);
@@ -302,74 +326,39 @@ impl fmt::Display for OperatorVersion {
 impl OperatorView {
     /// The maintenance mode that the operator enforces now: none while it is suspended.
     #[must_use]
-    pub fn maintenance(&self) -> Option<Maintenance> {
-        self.spec.maintenance.filter(|_| !self.spec.suspended)
+    pub fn active_maintenance(&self) -> Option<MaintenanceMode> {
+        self.spec.maintenance.filter(|_| !self.spec.is_suspended)
     }
 
     /// The state of the cluster that the operator reports, for the user.
     #[must_use]
-    pub fn says(&self) -> String {
-        let says = match self.status.condition("Ready") {
+    pub fn describe_status(&self) -> String {
+        let readiness = match self.status.condition("Ready") {
             Some(ready) => format!("its condition Ready is {ready}"),
             None => "the operator has not reported a status yet: check that it runs and watches this namespace".to_owned(),
         };
-        let suspended = if self.spec.suspended {
+
+        let suspended = if self.spec.is_suspended {
             "; it is suspended"
         } else {
             ""
         };
-        let deletion = if self.deletion.is_some() {
+        let deletion = if self.deletion_timestamp.is_some() {
             "; it is being deleted"
         } else {
             ""
         };
-        format!("{says}{suspended}{deletion}")
+
+        format!("{readiness}{suspended}{deletion}")
     }
 
-    /// The version of the operator that made the pods, by the image of its agent: the operator itself may be newer
-    /// (`updateStrategy.autoUpdateDataPlane` is off by default).
+    /// The version of the operator that made the pods, by the image of its agent: the operator
+    /// itself may be newer (`updateStrategy.autoUpdateDataPlane` is off by default).
     #[must_use]
-    pub fn data_plane(&self) -> Option<OperatorVersion> {
-        OperatorVersion::of_image(self.spec.data_plane_image.as_deref()?)
+    pub fn data_plane_version(&self) -> Option<OperatorVersion> {
+        OperatorVersion::from_image(self.spec.data_plane_image.as_deref()?)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_version_is_read_from_a_tag_and_from_nothing_else() {
-        let read = |image| OperatorVersion::of_image(image).map(|version| version.to_string());
-        for (image, expected) in [
-            (
-                "ghcr.io/mariadb-operator/mariadb-operator:25.10.4",
-                Some("25.10.4"),
-            ),
-            ("registry:5000/mariadb-operator:v0.38.1", Some("0.38.1")),
-            ("mariadb-operator:26.10.1-ubi@sha256:00", Some("26.10.1")),
-            ("registry:5000/mariadb-operator", None),
-            ("mariadb-operator@sha256:00", None),
-            ("mariadb-operator:latest", None),
-            ("mariadb-operator:25.10", None),
-            ("mariadb-operator:25.10.4.1", None),
-        ] {
-            assert_eq!(read(image).as_deref(), expected, "{image}");
-        }
-        assert!(OperatorVersion::new(25, 8, 4) < OperatorVersion::new(25, 10, 0));
-        assert!(OperatorVersion::new(0, 38, 1) < OperatorVersion::new(25, 8, 0));
-    }
-
-    #[test]
-    fn a_group_is_known_by_the_api_version_of_an_owner() {
-        for group in ApiGroup::ALL {
-            assert_eq!(
-                ApiGroup::of_api_version(&format!("{}/v1alpha1", group.name())),
-                Some(group)
-            );
-        }
-        for other in ["", "v1", "apps/v1", "mariadb.com/v1"] {
-            assert_eq!(ApiGroup::of_api_version(other), None, "{other}");
-        }
-    }
-}
+mod tests;

@@ -7,13 +7,13 @@ pub mod piece;
 pub mod shell;
 pub mod split;
 
-pub use guard::{Unfit, only_reads};
-pub use local::only_configures;
+pub use guard::ensure_read_only;
+pub use local::is_server_local;
 pub use piece::Quoting;
-pub use split::{Problem, Split, Statement, split};
+pub use split::{SplitStatement, split_statements};
 
-/// A string literal, for a session in which `\` escapes characters.
+/// Quotes a text as a string literal, for a session in which `\` escapes characters.
 #[must_use]
-pub fn literal(text: &str) -> String {
+pub fn quote_string(text: &str) -> String {
     format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"))
 }

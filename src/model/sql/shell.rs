@@ -3,63 +3,43 @@
 /// What to do with a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShellInput {
-    Leave,
+    Quit,
     Help,
     /// Discard the lines typed so far.
     Clear,
-    Nothing,
-    /// More of a statement.
-    Text(String),
+    Empty,
+    /// Text to append to the current statement.
+    Sql(String),
 }
 
-/// `before`: the lines of a statement that has not ended.
+/// Interprets one line typed at the prompt. `pending` holds the earlier lines of a statement that
+/// has not ended.
 #[must_use]
-pub fn read(before: &str, line: &str) -> ShellInput {
-    let word = line.trim();
-    if word.ends_with("\\c") {
+pub fn parse_shell_line(pending: &str, line: &str) -> ShellInput {
+    let trimmed = line.trim();
+    if trimmed.ends_with("\\c") {
         return ShellInput::Clear;
     }
-    if !before.is_empty() {
-        return ShellInput::Text(format!("{line}\n"));
+    if !pending.is_empty() {
+        return ShellInput::Sql(format!("{line}\n"));
     }
-    match word
+
+    match trimmed
         .trim_end_matches(';')
         .trim_end()
         .to_ascii_lowercase()
         .as_str()
     {
-        "\\q" | "quit" | "exit" => ShellInput::Leave,
+        "\\q" | "quit" | "exit" => ShellInput::Quit,
         "\\h" | "\\?" | "?" | "help" => ShellInput::Help,
-        "" => ShellInput::Nothing,
-        // As in the mariadb client: a whole statement without its end.
-        command if command.starts_with("use ") && !word.contains([';', '\\']) => {
-            ShellInput::Text(format!("{word};\n"))
+        "" => ShellInput::Empty,
+        // As in the mariadb client, `USE` is a complete statement without a delimiter.
+        command if command.starts_with("use ") && !trimmed.contains([';', '\\']) => {
+            ShellInput::Sql(format!("{trimmed};\n"))
         }
-        _ => ShellInput::Text(format!("{line}\n")),
+        _ => ShellInput::Sql(format!("{line}\n")),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn commands_are_whole_lines_and_everything_else_is_sql() {
-        let text = |text: &str| ShellInput::Text(text.to_owned());
-        for (before, line, expected) in [
-            ("", "\\q", ShellInput::Leave),
-            ("", " EXIT ; ", ShellInput::Leave),
-            ("", "help", ShellInput::Help),
-            ("", "  ", ShellInput::Nothing),
-            ("", ";", ShellInput::Nothing),
-            ("select 1\n", "oops \\c", ShellInput::Clear),
-            ("", "use shop", text("use shop;\n")),
-            ("", "use shop;", text("use shop;\n")),
-            ("", "use blog\\G", text("use blog\\G\n")),
-            ("", "select 1;", text("select 1;\n")),
-            ("select\n", "exit", text("exit\n")),
-        ] {
-            assert_eq!(read(before, line), expected, "{before:?} {line:?}");
-        }
-    }
-}
+mod tests;

@@ -1,31 +1,36 @@
-//! Snapshots for tables of tests: realistic values, taken from recorded servers where there are any.
+//! Snapshots for table-driven tests. The values are realistic, and taken from recorded servers
+//! where possible.
 
 mod objects;
-mod operated;
+mod with_operator;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use super::backup as backups;
-use super::disk::{Disk, ServerProcess, Space, StateFile};
-use super::fact::{Fact, Obstacle, Why};
+use super::disk::{Disk, DiskSpace, ServerProcess, StateFile};
+use super::fact::{Fact, SqlObstacle, Why};
 use super::grastate::Grastate;
 use super::gvwstate::Gvwstate;
-use super::kubernetes::{EndpointSlice, POD_NAME, Service};
+use super::journal_summary::JournalSummary;
+use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
 use super::manager::Manager;
 use super::names::{Ordinal, Target};
-use super::replica::{Channel, IoThread};
-use super::server::{Access, Binlog, Connections, Galera, Gtids, Server};
-use super::snapshot::{Member, Objects, Snapshot};
-use super::undertaking::Undertaking;
-use super::wsrep::{ViewMember, WsrepStatus, parse_options};
+use super::replica::{IoThreadState, ReplicationChannel};
+use super::server::{
+    Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, Server,
+};
+use super::snapshot::{ClusterObjects, Member, Snapshot};
+use super::wsrep::{ViewMember, WsrepStatus, parse_provider_options};
 use jiff::Timestamp;
 
-pub(crate) use objects::{claim, operator_view, pod, stateful_set};
-pub(crate) use operated::{condition, operated_replication, operator_of, view_of};
+pub(crate) use objects::{bound_claim, healthy_operator_view, running_pod, test_stateful_set};
+pub(crate) use with_operator::{
+    managing_operator_mut, operator_condition, operator_managed_replication, operator_view_mut,
+};
 
-use objects::{address, labels, node};
+use objects::{app_labels, pod_ip, ready_node};
 
 /// The text of a recorded output, by its path under `tests/fixtures`.
 macro_rules! fixture {
@@ -39,14 +44,15 @@ macro_rules! fixture {
 }
 pub(crate) use fixture;
 
-/// The path and bytes of every recorded output whose name ends so.
-pub(crate) fn fixtures(ending: &str) -> Vec<(String, Vec<u8>)> {
+/// The path and bytes of every recorded output whose name has this ending.
+pub(crate) fn fixtures_ending_with(ending: &str) -> Vec<(String, Vec<u8>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
     let mut found = Vec::new();
     let folders = std::fs::read_dir(root)
         .unwrap()
         .map(|folder| folder.unwrap().path())
         .filter(|path| path.is_dir());
+
     for folder in folders {
         for file in std::fs::read_dir(folder).unwrap() {
             let path = file.unwrap().path();
@@ -56,15 +62,16 @@ pub(crate) fn fixtures(ending: &str) -> Vec<(String, Vec<u8>)> {
             }
         }
     }
+
     assert!(!found.is_empty(), "no recorded output ends in {ending}");
     found
 }
 
-/// The set all test snapshots are about.
-pub(crate) const SET: &str = "db";
+/// The name of the StatefulSet in all test snapshots.
+pub(crate) const TEST_SET_NAME: &str = "db";
 
-/// Name and value of each line of `mariadb -N -B`.
-pub(crate) fn variables(tsv: &str) -> BTreeMap<String, String> {
+/// Parses the name and value on each line of `mariadb -N -B` output.
+pub(crate) fn parse_tsv_variables(tsv: &str) -> BTreeMap<String, String> {
     let pair = |line: &str| {
         line.split_once('\t')
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
@@ -72,14 +79,14 @@ pub(crate) fn variables(tsv: &str) -> BTreeMap<String, String> {
     tsv.lines().filter_map(pair).collect()
 }
 
-/// The moment all test snapshots are taken.
+/// The time at which all test snapshots are taken.
 pub(crate) fn noon() -> Timestamp {
     "2026-11-20T12:00:00Z".parse().unwrap()
 }
 
-/// Three members, Primary, Synced, each with every other in its view.
+/// Three Primary, Synced members, each of which has all others in its view.
 pub(crate) fn healthy_galera() -> Snapshot {
-    galera(&[
+    galera_from_statuses(&[
         fixture!("galera-10.11/healthy-n1-status.tsv"),
         fixture!("galera-10.11/healthy-n2-status.tsv"),
         fixture!("galera-10.11/healthy-n3-status.tsv"),
@@ -87,72 +94,78 @@ pub(crate) fn healthy_galera() -> Snapshot {
 }
 
 /// One member per status recorded on n1, n2, n3 (`127.0.0.11` …), all in one view.
-pub(crate) fn galera(recorded: &[&str]) -> Snapshot {
+pub(crate) fn galera_from_statuses(recorded: &[&str]) -> Snapshot {
     let statuses: Vec<WsrepStatus> = recorded
         .iter()
-        .map(|tsv| WsrepStatus::from_variables(&variables(tsv)).unwrap())
+        .map(|tsv| WsrepStatus::from_variables(&parse_tsv_variables(tsv)).unwrap())
         .collect();
     let view: Vec<ViewMember> = (0..)
         .zip(&statuses)
         .filter_map(|(ordinal, status)| view_member(ordinal, status))
         .collect();
-    snapshot(
+
+    snapshot_from_servers(
         (0..)
             .zip(statuses)
             .map(|(ordinal, status)| galera_server(ordinal, status, view.clone())),
     )
 }
 
-/// A recorded moment of `fixtures/views-10.11`: one member per recorded server, given as `three-n1`; of a member given as
-/// `-` the server accepts no connections.
-pub(crate) fn moment(servers: [&str; 3]) -> Snapshot {
-    let mut seen = snapshot(
-        (0..)
-            .zip(servers)
-            .map(|(ordinal, recorded)| match recorded {
-                "-" => server(ordinal),
-                _ => {
-                    let status =
-                        WsrepStatus::from_variables(&variables(&view_fixture(recorded, "status")))
-                            .unwrap();
-                    let rows = view_fixture(recorded, "members");
-                    galera_server(ordinal, status, rows.lines().map(view_row).collect())
-                }
-            }),
-    );
+/// A Galera cluster as recorded in `fixtures/views-10.11`. Each member is named by its recording,
+/// such as `three-n1`; `-` stands for a member whose server accepts no connections.
+pub(crate) fn recorded_galera(servers: [&str; 3]) -> Snapshot {
+    let mut snapshot =
+        snapshot_from_servers(
+            (0..)
+                .zip(servers)
+                .map(|(ordinal, recorded)| match recorded {
+                    "-" => writable_server(ordinal),
+                    _ => {
+                        let status = WsrepStatus::from_variables(&parse_tsv_variables(
+                            &read_view_fixture(recorded, "status"),
+                        ))
+                        .unwrap();
+                        let rows = read_view_fixture(recorded, "members");
+                        galera_server(ordinal, status, rows.lines().map(parse_view_row).collect())
+                    }
+                }),
+        );
+
     for (ordinal, _) in (0..).zip(servers).filter(|(_, recorded)| *recorded == "-") {
         let why = Why::NoSql {
-            obstacle: Obstacle::NoSocket,
+            obstacle: SqlObstacle::NoSocket,
             message: format!("db-{ordinal} takes no connections"),
         };
-        seen.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
+        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
     }
-    seen
+
+    snapshot
 }
 
-/// A network partition in which the minority was bootstrapped with `pc.bootstrap`: two primary components with the same state UUID
-/// and view number.
-pub(crate) fn split_brain() -> Snapshot {
-    moment(["twoprimaries-n1", "twoprimaries-n2", "twoprimaries-n3"])
+/// A network partition in which the minority was bootstrapped with `pc.bootstrap`: two primary
+/// components with the same state UUID and view number.
+pub(crate) fn split_brain_galera() -> Snapshot {
+    recorded_galera(["twoprimaries-n1", "twoprimaries-n2", "twoprimaries-n3"])
 }
 
 /// db-2 is partitioned from the others and has noticed.
-pub(crate) fn cut_off() -> Snapshot {
-    moment(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"])
+pub(crate) fn partitioned_galera() -> Snapshot {
+    recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"])
 }
 
-/// Formed again by itself after a crash of all: Primary, Synced, and a zero state UUID.
-pub(crate) fn zero_uuid() -> Snapshot {
-    moment(["zero-n1", "zero-n2", "zero-n3"])
+/// A cluster that re-formed by itself after all members crashed: Primary, Synced, and with a zero
+/// state UUID.
+pub(crate) fn zero_uuid_galera() -> Snapshot {
+    recorded_galera(["zero-n1", "zero-n2", "zero-n3"])
 }
 
-fn view_fixture(recorded: &str, what: &str) -> String {
+fn read_view_fixture(recorded: &str, table: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("tests/fixtures/views-10.11/{recorded}-{what}.tsv"));
+        .join(format!("tests/fixtures/views-10.11/{recorded}-{table}.tsv"));
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn view_row(row: &str) -> ViewMember {
+fn parse_view_row(row: &str) -> ViewMember {
     let columns: Vec<&str> = row.split('\t').collect();
     let [uuid, cluster_uuid, name, address] = columns[..] else {
         panic!("not four columns: {row}")
@@ -165,17 +178,17 @@ fn view_row(row: &str) -> ViewMember {
     }
 }
 
-/// db-0 is the primary, db-1 and db-2 replicate from it; everything has arrived.
+/// A replication cluster in which db-0 is the primary, and db-1 and db-2 are fully caught up.
 pub(crate) fn healthy_replication() -> Snapshot {
-    snapshot((0..3).map(|ordinal| {
-        let mut server = server(ordinal);
-        server.gtid = gtids("0-10-3514", "0-10-3514");
+    snapshot_from_servers((0..3).map(|ordinal| {
+        let mut server = writable_server(ordinal);
+        server.gtid = gtid_variables("0-10-3514", "0-10-3514");
         if ordinal == 0 {
             server.gtid.slave_pos = "".parse().unwrap();
             server.replicas_connected = 2;
         } else {
             server.read_only = true;
-            server.channels = vec![channel(0, "0-10-3514")];
+            server.channels = vec![running_channel_from(0, "0-10-3514")];
         }
         server
     }))
@@ -184,108 +197,118 @@ pub(crate) fn healthy_replication() -> Snapshot {
 /// After a failover from db-0 to db-1, which has accepted writes since. db-2 could not follow and
 /// still names db-0, which is back and writable. The Service and the journal name db-1.
 pub(crate) fn replica_left_behind() -> Snapshot {
-    let mut seen = healthy_replication();
-    server_of(&mut seen, 0).replicas_connected = 0;
+    let mut snapshot = healthy_replication();
+    server_report_mut(&mut snapshot, 0).replicas_connected = 0;
 
-    let promoted = server_of(&mut seen, 1);
+    let promoted = server_report_mut(&mut snapshot, 1);
     (promoted.read_only, promoted.channels) = (false, Vec::new());
-    promoted.gtid = gtids("0-11-3676", "0-10-3514");
+    promoted.gtid = gtid_variables("0-11-3676", "0-10-3514");
     promoted.gtid.binlog_state = "0-10-3514,0-11-3676".parse().unwrap();
 
-    let left_behind = server_of(&mut seen, 2);
-    left_behind.gtid = gtids("0-10-3000", "0-10-3000");
-    left_behind.channels[0].io = IoThread::No;
+    let left_behind = server_report_mut(&mut snapshot, 2);
+    left_behind.gtid = gtid_variables("0-10-3000", "0-10-3000");
+    left_behind.channels[0].io_thread = IoThreadState::No;
 
-    select_for_writers(&mut seen, Some(1));
-    seen.objects.recorded_primary = Some(Ordinal(1));
-    seen
+    point_writer_service_at(&mut snapshot, Some(1));
+    snapshot.objects.recorded_primary = Some(Ordinal(1));
+    snapshot
 }
 
 /// Lets the Service `db-primary` select one pod by its name. `None` removes the Service.
-pub(crate) fn select_for_writers(seen: &mut Snapshot, ordinal: Option<u32>) {
-    let Fact::Known(services) = &mut seen.objects.services else {
+pub(crate) fn point_writer_service_at(snapshot: &mut Snapshot, ordinal: Option<u32>) {
+    let Fact::Known(services) = &mut snapshot.objects.services else {
         panic!("the Services are unknown");
     };
+
     services.retain(|service| service.name != "db-primary");
-    services.extend(ordinal.map(|ordinal| Service {
-        name: "db-primary".to_owned(),
-        selector: BTreeMap::from([(POD_NAME.to_owned(), Ordinal(ordinal).pod(SET))]),
-        ..Service::default()
-    }));
+    if let Some(ordinal) = ordinal {
+        services.push(Service {
+            name: "db-primary".to_owned(),
+            selector: BTreeMap::from([(
+                POD_NAME_LABEL.to_owned(),
+                Ordinal(ordinal).pod_name(TEST_SET_NAME),
+            )]),
+            ..Service::default()
+        });
+    }
 }
 
 /// Two replicas of a primary outside of their set.
-pub(crate) fn snapshot_of_replicas() -> Snapshot {
-    snapshot((0..2).map(|ordinal| {
-        let mut from = channel(0, "0-900-3514");
-        (from.source_host, from.source_server_id) = ("main.example.org".to_owned(), 900);
-        let gtid = gtids("0-900-3514", "0-900-3514");
+pub(crate) fn replicas_of_external_primary() -> Snapshot {
+    snapshot_from_servers((0..2).map(|ordinal| {
+        let mut external_channel = running_channel_from(0, "0-900-3514");
+        (
+            external_channel.source_host,
+            external_channel.source_server_id,
+        ) = ("main.example.org".to_owned(), 900);
+        let gtid = gtid_variables("0-900-3514", "0-900-3514");
         Server {
             read_only: true,
-            channels: vec![from],
+            channels: vec![external_channel],
             gtid,
-            ..server(ordinal)
+            ..writable_server(ordinal)
         }
     }))
 }
 
 /// Three writable servers, each of which replicates from the one before it.
-pub(crate) fn in_a_ring() -> Snapshot {
-    snapshot((0..3).map(|ordinal| {
-        let mut server = server(ordinal);
-        server.channels = vec![channel((ordinal + 2) % 3, "0-10-7")];
+pub(crate) fn ring_of_three_servers() -> Snapshot {
+    snapshot_from_servers((0..3).map(|ordinal| {
+        let mut server = writable_server(ordinal);
+        server.channels = vec![running_channel_from((ordinal + 2) % 3, "0-10-7")];
         server.replicas_connected = 1;
         server
     }))
 }
 
 /// One more replica of [`healthy_replication`].
-pub(crate) fn replica(ordinal: u32) -> Member {
-    let mut server = server(ordinal);
-    server.gtid = gtids("0-10-3514", "0-10-3514");
+pub(crate) fn healthy_replica_member(ordinal: u32) -> Member {
+    let mut server = writable_server(ordinal);
+    server.gtid = gtid_variables("0-10-3514", "0-10-3514");
     server.read_only = true;
-    server.channels = vec![channel(0, "0-10-3514")];
-    member(ordinal, server)
+    server.channels = vec![running_channel_from(0, "0-10-3514")];
+    running_member(ordinal, server)
 }
 
-/// One server, nothing else.
-pub(crate) fn single() -> Snapshot {
-    snapshot([server(0)])
+/// A cluster with one server and no replication.
+pub(crate) fn single_server_snapshot() -> Snapshot {
+    snapshot_from_servers([writable_server(0)])
 }
 
 /// A cluster whose ordinals 0, 1 … are these servers.
-pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
+pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snapshot {
     let members: BTreeMap<Ordinal, Member> = (0..)
         .zip(servers)
-        .map(|(ordinal, server)| (Ordinal(ordinal), member(ordinal, server)))
+        .map(|(ordinal, server)| (Ordinal(ordinal), running_member(ordinal, server)))
         .collect();
     let replicas = u32::try_from(members.len()).unwrap();
-    let pods = || (0..replicas).map(|ordinal| (Ordinal(ordinal).pod(SET), true));
+    let pods = || (0..replicas).map(|ordinal| (Ordinal(ordinal).pod_name(TEST_SET_NAME), true));
+
     Snapshot {
-        taken: noon(),
+        taken_at: noon(),
         target: Target {
             namespace: "shop".to_owned(),
-            name: SET.to_owned(),
+            name: TEST_SET_NAME.to_owned(),
         },
-        objects: Objects {
-            stateful_set: stateful_set(replicas),
-            claims: Fact::Known((0..replicas).map(claim).collect()),
+        objects: ClusterObjects {
+            stateful_set: test_stateful_set(replicas),
+            claims: Fact::Known((0..replicas).map(bound_claim).collect()),
             services: Fact::Known(vec![Service {
-                name: SET.to_owned(),
-                headless: true,
-                selector: labels(),
-                publishes_not_ready: true,
+                name: TEST_SET_NAME.to_owned(),
+                is_headless: true,
+                selector: app_labels(),
+                publishes_not_ready_addresses: true,
                 ..Service::default()
             }]),
             endpoint_slices: Fact::Known(vec![EndpointSlice {
-                service: SET.to_owned(),
+                service: TEST_SET_NAME.to_owned(),
                 endpoints: pods().collect(),
                 ..EndpointSlice::default()
             }]),
-            nodes: Fact::Known((0..replicas).map(node).collect()),
+            nodes: Fact::Known((0..replicas).map(ready_node).collect()),
             events: Fact::Known(Vec::new()),
             manager: Manager::StatefulSet,
-            undertaking: Fact::Known(Undertaking::default()),
+            journal_summary: Fact::Known(JournalSummary::default()),
             recorded_primary: None,
             scheduled_backup: None,
         },
@@ -293,42 +316,45 @@ pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
         storage: Box::default(),
-        outside: Box::default(),
+        outside_members: Box::default(),
     }
 }
 
 /// Removes the report of the server of one ordinal, as if it had not responded in time.
-pub(crate) fn silence(seen: &mut Snapshot, ordinal: u32) {
-    seen.members.get_mut(&Ordinal(ordinal)).unwrap().server =
+pub(crate) fn make_unresponsive(snapshot: &mut Snapshot, ordinal: u32) {
+    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server =
         Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
 }
 
-/// The report of the server of one ordinal, to change it.
-pub(crate) fn server_of(seen: &mut Snapshot, ordinal: u32) -> &mut Server {
-    match &mut seen.members.get_mut(&Ordinal(ordinal)).unwrap().server {
+/// Mutable access to the report of the server with this ordinal.
+pub(crate) fn server_report_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Server {
+    match &mut snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server {
         Fact::Known(server) => server,
         Fact::Unknown(why) => panic!("db-{ordinal} did not answer: {why}"),
     }
 }
 
-/// The Galera report of the server of one ordinal, to change it.
-pub(crate) fn galera_of(seen: &mut Snapshot, ordinal: u32) -> &mut Galera {
-    server_of(seen, ordinal).galera.as_mut().unwrap()
+/// Mutable access to the Galera state of the server with this ordinal.
+pub(crate) fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut GaleraState {
+    server_report_mut(snapshot, ordinal)
+        .galera
+        .as_mut()
+        .unwrap()
 }
 
-/// The files of one ordinal, to change them.
-pub(crate) fn files_of(seen: &mut Snapshot, ordinal: u32) -> &mut Disk {
-    match &mut seen.members.get_mut(&Ordinal(ordinal)).unwrap().files {
-        Fact::Known(disk) => disk,
+/// Mutable access to the files of the member with this ordinal.
+pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Disk {
+    match &mut snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().files {
+        Fact::Known(disk_files) => disk_files,
         Fact::Unknown(why) => panic!("the files of db-{ordinal} are unknown: {why}"),
     }
 }
 
 /// A running, ready pod with this server in it, and the files that go with it.
-pub(crate) fn member(ordinal: u32, server: Server) -> Member {
-    let files = disk(server.galera.as_ref());
+pub(crate) fn running_member(ordinal: u32, server: Server) -> Member {
+    let files = running_server_disk(server.galera.as_ref());
     Member {
-        pod: Some(pod(ordinal)),
+        pod: Some(running_pod(ordinal)),
         server: Fact::Known(server),
         files: Fact::Known(files),
     }
@@ -339,69 +365,69 @@ pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMemb
     Some(ViewMember {
         uuid: status.gcomm_uuid?,
         cluster_uuid: status.cluster_state_uuid,
-        name: Ordinal(ordinal).pod(SET),
-        address: format!("{}:3306", address(ordinal)),
+        name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
+        address: format!("{}:3306", pod_ip(ordinal)),
     })
 }
 
 /// A Galera member with this status and this members table.
 pub(crate) fn galera_server(ordinal: u32, status: WsrepStatus, view: Vec<ViewMember>) -> Server {
-    let recorded = variables(fixture!("galera-10.11/healthy-n1-variables.tsv"));
+    let recorded = parse_tsv_variables(fixture!("galera-10.11/healthy-n1-variables.tsv"));
     Server {
-        galera: Some(Galera {
+        galera: Some(GaleraState {
             status,
             view,
             cluster_name: "shop".to_owned(),
-            node_name: Ordinal(ordinal).pod(SET),
-            options: parse_options(&recorded["wsrep_provider_options"]),
+            node_name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
+            options: parse_provider_options(&recorded["wsrep_provider_options"]),
             desync: false,
             sst_method: "mariabackup".to_owned(),
             provider: Some("/usr/lib/galera/libgalera_smm.so".to_owned()),
         }),
-        ..server(ordinal)
+        ..writable_server(ordinal)
     }
 }
 
 /// A writable server that is not a replica.
-pub(crate) fn server(ordinal: u32) -> Server {
+pub(crate) fn writable_server(ordinal: u32) -> Server {
     Server {
-        asked: noon(),
+        queried_at: noon(),
         version: "10.11.19-MariaDB-deb12-log".parse().unwrap(),
         uptime: Duration::from_secs(86_400),
         server_id: 10 + ordinal,
-        hostname: Ordinal(ordinal).pod(SET),
+        hostname: Ordinal(ordinal).pod_name(TEST_SET_NAME),
         read_only: false,
         binlog: Binlog {
             start: None,
-            enabled: true,
-            logs_replicated: true,
+            is_enabled: true,
+            logs_replica_updates: true,
             basename: Some("/var/lib/mysql/binlog".to_owned()),
-            in_innodb: false,
+            is_in_innodb: false,
         },
-        gtid: gtids(&format!("0-{}-7", 10 + ordinal), ""),
+        gtid: gtid_variables(&format!("0-{}-7", 10 + ordinal), ""),
         galera: None,
         channels: Vec::new(),
         replicas_connected: 0,
         replica_hosts: Vec::new(),
-        skips_errors: Vec::new(),
+        error_skipping_settings: Vec::new(),
         semi_sync_timeout_ms: None,
         semi_sync: Default::default(),
         flush_log_at_commit: 1,
-        connections: Connections {
-            now: 12,
+        connections: ConnectionCounts {
+            current: 12,
             limit: 151,
         },
         folders: BTreeMap::new(),
-        access: Access::default(),
-        folds_names: false,
+        access: ClientAccessSettings::default(),
+        has_case_insensitive_names: false,
     }
 }
 
 /// Positions of a server whose binary log ends in `logged` and that replicated up to `replicated`.
-pub(crate) fn gtids(logged: &str, replicated: &str) -> Gtids {
-    Gtids {
+pub(crate) fn gtid_variables(logged: &str, replicated: &str) -> GtidVariables {
+    GtidVariables {
         domain: 0,
-        strict: true,
+        is_strict_mode: true,
         binlog_pos: logged.parse().unwrap(),
         slave_pos: replicated.parse().unwrap(),
         current_pos: logged.parse().unwrap(),
@@ -410,67 +436,72 @@ pub(crate) fn gtids(logged: &str, replicated: &str) -> Gtids {
 }
 
 /// A running channel from the pod of `source`, received up to `position`.
-pub(crate) fn channel(source: u32, position: &str) -> Channel {
-    Channel {
+pub(crate) fn running_channel_from(source: u32, position: &str) -> ReplicationChannel {
+    ReplicationChannel {
         name: String::new(),
-        source_host: format!("{}.{SET}.shop.svc.cluster.local", Ordinal(source).pod(SET)),
+        source_host: format!(
+            "{}.{TEST_SET_NAME}.shop.svc.cluster.local",
+            Ordinal(source).pod_name(TEST_SET_NAME)
+        ),
         source_port: 3306,
         source_server_id: 10 + source,
-        io: IoThread::Yes,
-        sql_running: true,
+        io_thread: IoThreadState::Yes,
+        is_sql_thread_running: true,
         io_error: None,
         sql_error: None,
         lag_seconds: Some(0),
         uses_gtid: true,
         gtid_io_pos: position.parse().unwrap(),
-        relay_log_applied: true,
+        is_relay_log_applied: true,
         delay_seconds: 0,
         uses_tls: false,
         filters: Vec::new(),
     }
 }
 
-/// The files of a running server: of a Galera member with the state files Galera keeps while it runs.
-pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
-    let me = galera.and_then(|galera| galera.status.gcomm_uuid);
+/// The files of a running server. For a Galera member they include the state files that Galera
+/// keeps while it runs.
+pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> Disk {
+    let own_uuid = galera.and_then(|galera| galera.status.gcomm_uuid);
     let grastate = galera.map(|galera| Grastate {
         version: Some("2.1".to_owned()),
         uuid: galera.status.local_state_uuid,
         seqno: None,
         safe_to_bootstrap: Some(galera.status.cluster_size == 1),
     });
-    let gvwstate = galera.zip(me).map(|(galera, my_uuid)| Gvwstate {
+    let gvwstate = galera.zip(own_uuid).map(|(galera, my_uuid)| Gvwstate {
         my_uuid,
         view_uuid: galera.view.first().map_or(my_uuid, |member| member.uuid),
         view_number: galera.status.conf_id.unwrap_or(3),
-        bootstrap: false,
+        is_bootstrap_view: false,
         members: galera.view.iter().map(|member| (member.uuid, 0)).collect(),
     });
+
     Disk {
-        asked: noon(),
+        checked_at: noon(),
         datadir: "/var/lib/mysql".to_owned(),
-        initialised: true,
-        empty: false,
+        is_initialised: true,
+        is_empty: false,
         grastate: grastate.map_or(StateFile::Absent, StateFile::Parsed),
         gvwstate: gvwstate.map_or(StateFile::Absent, StateFile::Parsed),
         transfer_markers: Vec::new(),
-        copying: None,
+        sst_process: None,
         upgrade_info: Some("10.11.19-MariaDB".to_owned()),
-        space: Space {
+        space: DiskSpace {
             total: 10 << 30,
             used: 2 << 30,
             available: 8 << 30,
         },
         data_bytes: Some(2 << 30),
-        mount: None,
-        died: false,
-        preparing: false,
-        killed_at_stop: false,
-        unopened: false,
+        mount_path: None,
+        has_server_exited: false,
+        is_init_server: false,
+        is_killed_at_stop: false,
+        is_awaiting_database_open: false,
         process: ServerProcess::Running {
             pid: 1,
             state: 'S',
-            listening: if me.is_some() {
+            listening_ports: if own_uuid.is_some() {
                 vec![3306, 4567]
             } else {
                 vec![3306]
@@ -479,29 +510,29 @@ pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
         starts_read_only: Some(galera.is_none()),
         bootstrap_switches: Vec::new(),
         certificate: None,
-        logged: BTreeMap::new(),
-        logs_in_innodb: false,
-        follows: false,
+        binlog_states: BTreeMap::new(),
+        has_innodb_binlog: false,
+        has_replication_source: false,
     }
 }
 
 /// A physical backup of db-1.
-pub(crate) fn backup() -> backups::Backup {
+pub(crate) fn physical_backup_of_db_1() -> backups::BackupDescription {
     let [namespace, name, pod, server_version] =
         ["shop", "db", "db-1", "10.11.6"].map(str::to_owned);
-    let dump = backups::Dump {
+    let dump = backups::BackupFileInfo {
         compression: Some(backups::Compression::Gzip),
         size_bytes: 7,
         sha256: Some("ab".to_owned()),
     };
-    backups::Backup {
-        origin: Some(backups::Origin {
+    backups::BackupDescription {
+        origin: Some(backups::BackupOrigin {
             namespace,
             name,
             pod,
             server_version,
         }),
         gtid: Some("0-100-7".to_owned()),
-        ..backups::Backup::new(backups::Method::Physical, noon(), dump)
+        ..backups::BackupDescription::new(backups::BackupCreationMethod::Physical, noon(), dump)
     }
 }

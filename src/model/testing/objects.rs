@@ -4,81 +4,81 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::{SET, noon};
+use super::{TEST_SET_NAME, noon};
 use crate::model::kubernetes::{
-    Claim, Container, ContainerState, Layout, Mount, Node, NodeReady, Omits, Pod, PodManagement,
-    StatefulSet, UpdateStrategy, VolumeSource,
+    Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
+    PodManagement, StatefulSet, UpdateStrategy, VolumeSource,
 };
 use crate::model::names::Ordinal;
 use crate::model::operator::{
-    ApiGroup, ClusterMode, Condition, MariaDbStatus, OperatorSpec, OperatorView,
+    ClusterMode, Condition, MariaDbStatus, OperatorApiGroup, OperatorSpec, OperatorView,
 };
 
-pub(crate) fn pod(ordinal: u32) -> Pod {
+pub(crate) fn running_pod(ordinal: u32) -> Pod {
     Pod {
-        name: Ordinal(ordinal).pod(SET),
+        name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
         uid: Uuid::from_u128(u128::from(ordinal) + 1).to_string(),
-        created: noon(),
-        deletion: None,
-        parked: false,
-        deletion_grace: None,
-        grace: Some(30),
+        created_at: noon(),
+        deletion_timestamp: None,
+        has_parked_finalizer: false,
+        deletion_grace_seconds: None,
+        termination_grace_seconds: Some(30),
         node: Some(format!("node-{ordinal}")),
-        ip: Some(address(ordinal)),
+        ip: Some(pod_ip(ordinal)),
         phase: "Running".to_owned(),
-        ready: true,
-        unscheduled: None,
-        reason: None,
+        is_ready: true,
+        unscheduled_reason: None,
+        status_reason: None,
         revision: Some("db-6b7f".to_owned()),
-        role: None,
+        role_label: None,
         labels: BTreeMap::new(),
         containers: vec![Container {
             name: "mariadb".to_owned(),
             image: "mariadb:10.11".to_owned(),
             image_id: "docker.io/library/mariadb@sha256:0123".to_owned(),
-            ready: true,
-            started: Some(true),
-            restarts: 0,
+            is_ready: true,
+            has_started: Some(true),
+            restart_count: 0,
             state: ContainerState::Running {
                 since: Some(noon()),
             },
-            last_end: None,
+            last_termination: None,
         }],
         init_containers: Vec::new(),
-        claims: vec![format!("data-{SET}-{ordinal}")],
+        claim_names: vec![format!("data-{TEST_SET_NAME}-{ordinal}")],
     }
 }
 
-pub(crate) fn stateful_set(replicas: u32) -> StatefulSet {
+pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
     StatefulSet {
-        name: SET.to_owned(),
+        name: TEST_SET_NAME.to_owned(),
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(1000).to_string(),
         resource_version: "4711".to_owned(),
-        created: Some(noon()),
-        deletion: None,
+        created_at: Some(noon()),
+        deletion_timestamp: None,
         generation: 1,
         observed_generation: 1,
         replicas,
-        start: 0,
+        start_ordinal: 0,
         current_revision: "db-6b7f".to_owned(),
         update_revision: "db-6b7f".to_owned(),
         update_strategy: UpdateStrategy::RollingUpdate { partition: 0 },
         max_unavailable: None,
-        omits: Omits::default(),
+        omitted_fields: OmittedSpecFields::default(),
         pod_management: PodManagement::OrderedReady,
         deletes_claims_when_scaled: false,
         deletes_claims_when_deleted: false,
-        service_name: SET.to_owned(),
-        selector: labels(),
+        service_name: TEST_SET_NAME.to_owned(),
+        selector: app_labels(),
         claim_templates: vec!["data".to_owned()],
         owner: None,
-        layout: Layout {
+        layout: PodLayout {
             named_claims: BTreeMap::new(),
-            folder_by_pod: false,
-            pre_stop: false,
+            has_subpath_per_pod: false,
+            has_pre_stop_hook: false,
             promoting_statement: None,
-            container: "mariadb".to_owned(),
+            server_container: "mariadb".to_owned(),
             image: "mariadb:10.11".to_owned(),
             mounts: vec![Mount {
                 path: "/var/lib/mysql".to_owned(),
@@ -88,48 +88,49 @@ pub(crate) fn stateful_set(replicas: u32) -> StatefulSet {
             }],
             bootstrap_switches: Vec::new(),
             chart: None,
-            galera_signs: Vec::new(),
+            galera_indicators: Vec::new(),
             other_images: BTreeMap::new(),
             startup_probe: None,
             liveness_probe: None,
-            proxied: false,
+            has_sql_proxy: false,
             pod_labels: BTreeMap::new(),
-            node: None,
+            pinned_node: None,
         },
     }
 }
 
-/// The view of the operator on a healthy cluster of [`SET`], without a mode of its own.
-pub(crate) fn operator_view() -> OperatorView {
+/// The `MariaDB` object of a healthy replication cluster named [`TEST_SET_NAME`].
+pub(crate) fn healthy_operator_view() -> OperatorView {
     let condition = |name: &str, reason: &str, message: &str| Condition {
         name: name.to_owned(),
-        holds: Some(true),
+        status: Some(true),
         reason: reason.to_owned(),
         message: message.to_owned(),
         since: Some(noon()),
     };
+
     OperatorView {
-        group: ApiGroup::MariaDb,
-        name: SET.to_owned(),
+        group: OperatorApiGroup::MariaDb,
+        name: TEST_SET_NAME.to_owned(),
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(2000).to_string(),
         generation: 1,
-        deletion: None,
+        deletion_timestamp: None,
         spec: OperatorSpec {
             image: Some("mariadb:10.11".to_owned()),
             replicas: 3,
-            suspended: false,
+            is_suspended: false,
             update_strategy: Some("ReplicasFirstPrimaryLast".to_owned()),
             partition: None,
             mode: ClusterMode::Replication,
             primary_index: Some(Ordinal(0)),
             auto_failover: Some(true),
             recovery_enabled: None,
-            force_bootstrap_in: None,
+            force_bootstrap_pod: None,
             min_cluster_size: None,
-            max_scale: None,
+            max_scale_ref: None,
             data_plane_image: Some("ghcr.io/mariadb-operator/mariadb-operator:26.10.1".to_owned()),
-            seeds_from: None,
+            replica_bootstrap_backup: None,
             recovers_replicas: false,
             maintenance: None,
             primary_cluster: None,
@@ -140,12 +141,12 @@ pub(crate) fn operator_view() -> OperatorView {
                 condition("Ready", "StatefulSetReady", "Running"),
                 condition("Updated", "Updated", "Updated"),
             ],
-            current_primary: Some(Ordinal(0).pod(SET)),
+            current_primary: Some(Ordinal(0).pod_name(TEST_SET_NAME)),
             current_primary_index: Some(Ordinal(0)),
             roles: (0..3)
                 .map(|ordinal| {
                     (
-                        Ordinal(ordinal).pod(SET),
+                        Ordinal(ordinal).pod_name(TEST_SET_NAME),
                         if ordinal == 0 { "Primary" } else { "Replica" }.to_owned(),
                     )
                 })
@@ -155,38 +156,38 @@ pub(crate) fn operator_view() -> OperatorView {
     }
 }
 
-pub(crate) fn claim(ordinal: u32) -> Claim {
+pub(crate) fn bound_claim(ordinal: u32) -> Claim {
     Claim {
-        name: format!("data-{SET}-{ordinal}"),
+        name: format!("data-{TEST_SET_NAME}-{ordinal}"),
         uid: Uuid::from_u128(u128::from(ordinal) + 100).to_string(),
         phase: "Bound".to_owned(),
-        deletion: None,
-        deleted_with: None,
+        deletion_timestamp: None,
+        owner_pod: None,
         capacity: Some("10Gi".to_owned()),
         storage_class: Some("standard".to_owned()),
         access_modes: vec!["ReadWriteOnce".to_owned()],
-        volume: Some(format!("pv-{ordinal}")),
-        node: None,
+        volume_name: Some(format!("pv-{ordinal}")),
+        selected_node: None,
         is_local: None,
         provisioner: None,
     }
 }
 
-pub(crate) fn node(ordinal: u32) -> Node {
+pub(crate) fn ready_node(ordinal: u32) -> Node {
     Node {
         name: format!("node-{ordinal}"),
         ready: NodeReady::Yes,
-        cordoned: false,
+        is_cordoned: false,
         taints: Vec::new(),
         zone: None,
     }
 }
 
-pub(crate) fn labels() -> BTreeMap<String, String> {
-    BTreeMap::from([("app".to_owned(), SET.to_owned())])
+pub(crate) fn app_labels() -> BTreeMap<String, String> {
+    BTreeMap::from([("app".to_owned(), TEST_SET_NAME.to_owned())])
 }
 
-/// The addresses of the recorded nodes n1, n2, n3.
-pub(crate) fn address(ordinal: u32) -> String {
+/// The IP address of a pod. These are the addresses of the recorded nodes n1, n2 and n3.
+pub(crate) fn pod_ip(ordinal: u32) -> String {
     format!("127.0.0.{}", 11 + ordinal)
 }

@@ -1,58 +1,58 @@
 use super::*;
-use crate::model::volumes::Holds;
+use crate::model::volumes::StoredData;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-fn sample(sql: &str, sql_end: &str) -> Vec<u8> {
+fn probe_output(sql: &str, sql_end: &str) -> Vec<u8> {
     format!(
-            "\n{MARK} process\n17 S\nlisten 0CEA\nlisten 11D7\nlisten 0CEA\n\
-             \n{MARK} datadir\n/var/lib/mysql\ninitialised\n\
-             \n{MARK} markers\nsst_in_progress\n\
-             \n{MARK} grastate.dat present\n# GALERA saved state\nversion: 2.1\n\
+            "\n{SECTION_MARK} process\n17 S\nlisten 0CEA\nlisten 11D7\nlisten 0CEA\n\
+             \n{SECTION_MARK} datadir\n/var/lib/mysql\ninitialised\n\
+             \n{SECTION_MARK} markers\nsst_in_progress\n\
+             \n{SECTION_MARK} grastate.dat present\n# GALERA saved state\nversion: 2.1\n\
              uuid:    2ec812f1-e4f6-11f1-ad8a-7a5c33de3170\nseqno:   -1\nsafe_to_bootstrap: 0\n   \
-             \n{MARK} gvwstate.dat absent\n\
-             \n{MARK} mariadb_upgrade_info present\n11.8.6-MariaDB\0\n\
-             \n{MARK} space\n/dev/my disk 1000 600 350 64% /var/lib/mysql\n\
-             \n{MARK} mount\n/var/lib/mysql/\n\n{MARK} size\n580\t/var/lib/mysql\n\n{MARK} switches\nfile /etc/mysql/conf.d/1-bootstrap.cnf\n\
-             \n{MARK} sql\n{sql}\n{MARK} sql-end client\n{sql_end}\n\
-             \n{MARK} end\n"
+             \n{SECTION_MARK} gvwstate.dat absent\n\
+             \n{SECTION_MARK} mariadb_upgrade_info present\n11.8.6-MariaDB\0\n\
+             \n{SECTION_MARK} space\n/dev/my disk 1000 600 350 64% /var/lib/mysql\n\
+             \n{SECTION_MARK} mount\n/var/lib/mysql/\n\n{SECTION_MARK} size\n580\t/var/lib/mysql\n\n{SECTION_MARK} switches\nfile /etc/mysql/conf.d/1-bootstrap.cnf\n\
+             \n{SECTION_MARK} sql\n{sql}\n{SECTION_MARK} sql-end client\n{sql_end}\n\
+             \n{SECTION_MARK} end\n"
         )
         .into_bytes()
 }
 
-fn answers() -> String {
+fn sql_output() -> String {
     format!(
-        "{MARK}\nvariables\njson\n{{\"gtid_binlog_pos\":\"0-100-7\",\"gtid_binlog_state\":\"0-100-7\",\"gtid_current_pos\":\"0-100-7\",\
+        "{SECTION_MARK}\nvariables\njson\n{{\"gtid_binlog_pos\":\"0-100-7\",\"gtid_binlog_state\":\"0-100-7\",\"gtid_current_pos\":\"0-100-7\",\
              \"gtid_domain_id\":\"0\",\"gtid_slave_pos\":\"\",\"gtid_strict_mode\":\"ON\",\"hostname\":\"db-0\",\
              \"innodb_flush_log_at_trx_commit\":\"1\",\"log_bin\":\"ON\",\"log_slave_updates\":\"ON\",\"max_connections\":\"151\",\
              \"read_only\":\"OFF\",\"server_id\":\"100\",\"version\":\"11.8.6-MariaDB-log\"}}\n\
-             {MARK}\nstatus\njson\n{{\"slaves_connected\":\"2\",\"threads_connected\":\"3\",\"uptime\":\"60\"}}\n\
-             {MARK}\nreplicas\n{MARK}\nend\nsentinel\nend\n"
+             {SECTION_MARK}\nstatus\njson\n{{\"slaves_connected\":\"2\",\"threads_connected\":\"3\",\"uptime\":\"60\"}}\n\
+             {SECTION_MARK}\nreplicas\n{SECTION_MARK}\nend\nsentinel\nend\n"
     )
 }
 
 #[test]
 fn a_whole_sample_is_read() {
-    let sample = read(&sample(&answers(), "exit 0"), NOW);
+    let sample = parse_sample(&probe_output(&sql_output(), "exit 0"), NOW);
     let disk = sample.files.known().expect("files");
     assert_eq!(
         disk.process,
         ServerProcess::Running {
             pid: 17,
             state: 'S',
-            listening: vec![3306, 4567]
+            listening_ports: vec![3306, 4567]
         }
     );
     assert_eq!(
         disk.space,
-        Space {
+        DiskSpace {
             total: 1_024_000,
             used: 614_400,
             available: 358_400
         }
     );
     assert_eq!(
-        (disk.mount.as_deref(), disk.data_bytes),
+        (disk.mount_path.as_deref(), disk.data_bytes),
         (Some("/var/lib/mysql/"), Some(593_920))
     );
     assert_eq!(disk.transfer_markers, ["sst_in_progress"]);
@@ -63,6 +63,7 @@ fn a_whole_sample_is_read() {
     );
     assert!(matches!(&disk.grastate, StateFile::Parsed(state) if state.seqno.is_none()));
     assert_eq!(disk.gvwstate, StateFile::Absent);
+
     let server = sample.server.known().expect("server");
     assert_eq!(
         (
@@ -79,7 +80,7 @@ fn a_whole_sample_is_read() {
 #[test]
 fn the_positions_of_a_stopped_server_are_listed_by_log() {
     let logged = |text: &str| {
-        let logs = logged(&text.lines().map(str::to_owned).collect::<Vec<_>>());
+        let logs = parse_binlog_states(&text.lines().map(str::to_owned).collect::<Vec<_>>());
         logs.into_iter()
             .map(|(name, state)| format!("{name}: {state}"))
             .collect::<Vec<_>>()
@@ -106,12 +107,12 @@ fn the_positions_of_a_stopped_server_are_listed_by_log() {
 #[test]
 fn a_server_that_refuses_leaves_the_files_known() {
     let refusal = "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\nexit 1";
-    let sample = read(&sample("", refusal), NOW);
+    let sample = parse_sample(&probe_output("", refusal), NOW);
     assert!(sample.files.known().is_ok());
     assert!(matches!(
         sample.server,
         Fact::Unknown(Why::NoSql {
-            obstacle: Obstacle::WrongPassword,
+            obstacle: SqlObstacle::WrongPassword,
             ..
         })
     ));
@@ -119,9 +120,9 @@ fn a_server_that_refuses_leaves_the_files_known() {
 
 #[test]
 fn results_without_their_end_are_not_used() {
-    let half = answers().replace(&format!("{MARK}\nend\nsentinel\nend\n"), "");
-    let sample = read(
-        &sample(&half, "ERROR 1146 (42S02) at line 9: no such table\nexit 1"),
+    let half = sql_output().replace(&format!("{SECTION_MARK}\nend\nsentinel\nend\n"), "");
+    let sample = parse_sample(
+        &probe_output(&half, "ERROR 1146 (42S02) at line 9: no such table\nexit 1"),
         NOW,
     );
     assert!(
@@ -133,49 +134,51 @@ fn results_without_their_end_are_not_used() {
 
 #[test]
 fn truncated_output_is_always_noticed() {
-    let whole = sample(&answers(), "exit 0");
+    let whole = probe_output(&sql_output(), "exit 0");
     let end = whole.len() - 1;
     for length in 0..end {
-        let cut = read(&whole[..length], NOW);
+        let truncated = parse_sample(&whole[..length], NOW);
         assert!(
-            cut.server.known().is_err() && cut.files.known().is_err(),
+            truncated.server.known().is_err() && truncated.files.known().is_err(),
             "truncated at {length}"
         );
     }
-    assert!(read(&whole[..end], NOW).server.known().is_ok());
+    assert!(parse_sample(&whole[..end], NOW).server.known().is_ok());
 }
 
 #[test]
 fn a_state_transfer_is_read_from_its_script() {
-    let joiner =
-        copying("joiner mariabackup 12 10.0.0.3\n40960\ttotal\n1024\ttotal\n0\ttotal\n").unwrap();
+    let joiner = parse_state_transfer(
+        "joiner mariabackup 12 10.0.0.3\n40960\ttotal\n1024\ttotal\n0\ttotal\n",
+    )
+    .unwrap();
     assert_eq!(
-        (joiner.side, joiner.method.as_str(), joiner.seconds),
+        (joiner.side, joiner.method.as_str(), joiner.elapsed_seconds),
         (TransferSide::Joiner, "mariabackup", 12)
     );
     assert_eq!((joiner.bytes, joiner.peer), (Some(41 << 20), None));
-    let donor = copying("donor rsync 7 db-2.db:4444/rsync_sst\n").unwrap();
+    let donor = parse_state_transfer("donor rsync 7 db-2.db:4444/rsync_sst\n").unwrap();
     assert_eq!(
         (donor.peer.as_deref(), donor.bytes),
         (Some("db-2.db"), None),
         "not counted is not 0"
     );
     assert_eq!(
-        copying("donor rsync 7 [fd00::1]:4444/rsync_sst\n")
+        parse_state_transfer("donor rsync 7 [fd00::1]:4444/rsync_sst\n")
             .unwrap()
             .peer
             .as_deref(),
         Some("fd00::1")
     );
     assert_eq!(
-        copying("joiner rsync 7 x\n40960\ttotal\ncut\n")
+        parse_state_transfer("joiner rsync 7 x\n40960\ttotal\ncut\n")
             .unwrap()
             .bytes,
         None,
         "half a count is none"
     );
-    assert_eq!(copying(""), None);
-    assert_eq!(copying("donor  x \n"), None);
+    assert_eq!(parse_state_transfer(""), None);
+    assert_eq!(parse_state_transfer("donor  x \n"), None);
 }
 
 #[test]
@@ -187,11 +190,11 @@ fn the_script_carries_mount_paths_as_words_of_the_shell() {
         source: VolumeSource::Claim,
         claim: None,
     };
-    let layout = Layout {
+    let layout = PodLayout {
         mounts: vec![mount("/data dir"), mount("/it's")],
-        ..crate::model::testing::stateful_set(1).layout
+        ..crate::model::testing::test_stateful_set(1).layout
     };
-    let text = script(&layout, Observations::Once);
+    let text = probe_script(&layout, ProbeMode::Once);
     assert!(text.contains("mounts='/data dir\n/it'\\''s'\n"), "{text}");
     assert!(text.ends_with("\nsample\n--go\n"));
     assert_eq!(text.lines().filter(|line| *line == "--go").count(), 1);
@@ -202,24 +205,25 @@ fn only_a_volume_without_a_single_file_is_called_empty() {
     let folder = tempfile::tempdir().unwrap();
     let volume = folder.path();
     let check = || {
-        let text = script_at_rest(&[volume.to_str().unwrap()]).replace("--go\n", "");
-        let ended = std::process::Command::new("sh")
+        let text = helper_probe_script(&[volume.to_str().unwrap()]).replace("--go\n", "");
+        let output = std::process::Command::new("sh")
             .args(["-c", &text])
             .output()
             .unwrap();
-        read(&ended.stdout, NOW).files
+        parse_sample(&output.stdout, NOW).files
     };
-    assert!(check().known().unwrap().empty);
+
+    assert!(check().known().unwrap().is_empty);
     // As a chart leaves a volume whose data was deleted.
     std::fs::create_dir_all(volume.join("data")).unwrap();
     std::fs::create_dir_all(volume.join("lost+found")).unwrap();
-    assert!(check().known().unwrap().empty);
+    assert!(check().known().unwrap().is_empty);
     // A data directory without system tables may still contain all rows.
     std::fs::write(volume.join("data/ibdata1"), "").unwrap();
     assert!(
         check()
             .known()
-            .is_ok_and(|disk| !disk.initialised && !disk.empty)
+            .is_ok_and(|disk| !disk.is_initialised && !disk.is_empty)
     );
     std::fs::remove_file(volume.join("data/ibdata1")).unwrap();
     std::fs::write(volume.join("data/dump.sql"), "").unwrap();
@@ -234,7 +238,7 @@ fn only_a_volume_without_a_single_file_is_called_empty() {
     assert!(
         check()
             .known()
-            .is_ok_and(|disk| disk.initialised && !disk.empty)
+            .is_ok_and(|disk| disk.is_initialised && !disk.is_empty)
     );
 }
 
@@ -243,37 +247,39 @@ fn the_end_of_an_older_log_is_not_taken_for_that_of_a_log_in_innodb() {
     let folder = tempfile::tempdir().unwrap();
     let volume = folder.path();
     let check = || {
-        let text = script_at_rest(&[volume.to_str().unwrap()]).replace("--go\n", "");
-        let ended = std::process::Command::new("sh")
+        let text = helper_probe_script(&[volume.to_str().unwrap()]).replace("--go\n", "");
+        let output = std::process::Command::new("sh")
             .args(["-c", &text])
             .output()
             .unwrap();
-        Holds::at_rest(read(&ended.stdout, NOW).files.known().unwrap())
+        StoredData::from_stopped_server(parse_sample(&output.stdout, NOW).files.known().unwrap())
     };
+
     std::fs::create_dir(volume.join("mysql")).unwrap();
     std::fs::write(volume.join("binlog.state"), "0-1-7\n").unwrap();
-    assert!(matches!(check(), Holds::Logged(_)));
+    assert!(matches!(check(), StoredData::BinlogShutdown(_)));
     std::fs::write(volume.join("binlog-000000.ibb"), "").unwrap();
-    assert!(matches!(check(), Holds::Unknown(why) if why.contains("InnoDB")));
+    assert!(matches!(check(), StoredData::Unknown(why) if why.contains("InnoDB")));
 }
 
 #[test]
-fn what_the_script_of_a_donor_leaves_is_no_mark_of_a_copy_into_the_directory() {
+fn the_pid_file_of_an_sst_donor_is_not_a_transfer_marker() {
     let folder = tempfile::tempdir().unwrap();
     let volume = folder.path();
     let marks = || {
-        let text = script_at_rest(&[volume.to_str().unwrap()]).replace("--go\n", "");
-        let ended = std::process::Command::new("sh")
+        let text = helper_probe_script(&[volume.to_str().unwrap()]).replace("--go\n", "");
+        let output = std::process::Command::new("sh")
             .args(["-c", &text])
             .output()
             .unwrap();
-        read(&ended.stdout, NOW)
+        parse_sample(&output.stdout, NOW)
             .files
             .known()
             .unwrap()
             .transfer_markers
             .clone()
     };
+
     std::fs::create_dir(volume.join("mysql")).unwrap();
     std::fs::write(volume.join("wsrep_sst.pid"), "").unwrap();
     assert_eq!(marks(), [""; 0]);

@@ -1,7 +1,8 @@
-//! Checks clusters continuously: objects are watched, pods are checked through open execs, and every change results in a new view.
+//! Checks clusters continuously: objects are watched, pods are checked through open execs, and
+//! every change results in a new view.
 
-mod asking;
-mod reasons;
+mod failure_reasons;
+mod polling;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,39 +12,39 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::api::objects::{OwnedPod, Pods, Scope};
-use crate::api::reach::Reach;
-use crate::api::watch::{Followed, Watcher};
+use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
+use crate::api::reachability::ApiReachability;
+use crate::api::watch::{WatchHandle, Watcher};
 use crate::api::{Api, PodRef};
-use crate::model::fact::{Fact, Lost, Why};
+use crate::model::fact::{Fact, LostUpdates, Why};
 use crate::model::kubernetes::{
-    Claim, ContainerState, EndpointSlice, Event, Node, Owner, Service, StatefulSet,
+    Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, StatefulSet,
 };
 use crate::model::manager::Manager;
 use crate::model::names::Target;
-use crate::model::operator::{ApiGroup, OperatorView};
+use crate::model::operator::{OperatorApiGroup, OperatorView};
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
-use super::depth::Depth;
-use super::extras::ListedExtras;
-use super::members::pods_of;
-use asking::{Asking, PollingPace};
-use reasons::Reasons;
+use super::extras::OptionalObjects;
+use super::members::owned_pods;
+use super::options::ObserveOptions;
+use failure_reasons::FailureReasonCache;
+use polling::{PollerHandle, PollingMode};
 
 /// The maximum number of open execs. With more pods, each check is an exec of its own.
-const SESSIONS: usize = 32;
-/// With more pods than that: the maximum number of parallel execs, and of execs in one second.
-const CHECKS: usize = 8;
-const CHECKS_A_SECOND: u32 = 10;
+const MAX_OPEN_SESSIONS: usize = 32;
+/// The maximum number of parallel execs when there are too many pods for open sessions.
+const MAX_PARALLEL_CHECKS: usize = 8;
+const MAX_CHECKS_PER_SECOND: u32 = 10;
 /// How long a new view may wait for the first sample of a container that has just started.
-const NEW_POD: Duration = Duration::from_millis(400);
-/// Changes within this time are combined.
-const TOGETHER: Duration = Duration::from_millis(30);
+const FIRST_SAMPLE_TIMEOUT: Duration = Duration::from_millis(400);
+/// Changes within this time are combined into one view.
+const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(30);
 
 /// The clusters to watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Watched {
+pub enum WatchSelection {
     /// One cluster, with the labels by which its StatefulSet selects pods.
     One {
         target: Target,
@@ -56,10 +57,10 @@ pub enum Watched {
     },
 }
 
-impl Watched {
-    /// One StatefulSet, as an earlier check has shown it.
+impl WatchSelection {
+    /// Selects the cluster of one StatefulSet.
     #[must_use]
-    pub fn one(set: &StatefulSet) -> Self {
+    pub fn from_stateful_set(set: &StatefulSet) -> Self {
         let target = Target {
             namespace: set.namespace.clone(),
             name: set.name.clone(),
@@ -70,48 +71,54 @@ impl Watched {
         }
     }
 
-    fn scope(&self) -> Scope<'_> {
+    fn scope(&self) -> NamespaceScope<'_> {
         match self {
-            Self::One { target, .. } => Scope::Namespace(&target.namespace),
+            Self::One { target, .. } => NamespaceScope::Namespace(&target.namespace),
             Self::Many { namespace, .. } => namespace
                 .as_deref()
-                .map_or(Scope::AllNamespaces, Scope::Namespace),
+                .map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace),
         }
     }
 }
 
-/// What is known at one moment.
+/// The state of the watched clusters at one moment.
 #[derive(Clone, Debug, PartialEq)]
-pub struct View {
-    /// By namespace and name.
+pub struct ClustersView {
+    /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
-    /// The API server does not respond: this is the last known state.
-    pub lost: Option<Lost>,
+    /// Set while the API server does not respond; `clusters` is then the last known state.
+    pub outage: Option<LostUpdates>,
     /// The missing permission without which no cluster is visible.
-    pub forbidden: Option<String>,
+    pub missing_permission: Option<String>,
 }
 
-/// Watched clusters. Dropping this ends every request.
-pub struct Watching {
-    views: tokio::sync::watch::Receiver<Option<View>>,
+/// A running watch of clusters. Dropping it ends every request.
+pub struct ClusterWatch {
+    views: tokio::sync::watch::Receiver<Option<ClustersView>>,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Drop for Watching {
+impl Drop for ClusterWatch {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Watching {
-    /// Starts to watch. `every`: the time from one sample of a server to the next, if its exec can stay open.
+impl ClusterWatch {
+    /// Starts to watch. `sample_interval` is the time between two samples of a server, if its exec
+    /// can stay open.
     #[must_use]
-    pub fn start(api: &Api, watched: &Watched, depth: Depth, every: Duration) -> Self {
+    pub fn start(
+        api: &Api,
+        selection: &WatchSelection,
+        depth: ObserveOptions,
+        sample_interval: Duration,
+    ) -> Self {
         let (sender, views) = tokio::sync::watch::channel(None);
-        let mut engine = Engine::new(api, watched, depth, every);
+        let mut engine = ViewBuilder::new(api, selection, depth, sample_interval);
         let task = tokio::spawn(async move {
             loop {
-                let view = engine.next().await;
+                let view = engine.next_view().await;
                 if sender.send(Some(view)).is_err() {
                     return;
                 }
@@ -120,9 +127,10 @@ impl Watching {
         Self { views, task }
     }
 
-    /// The first complete view, or the incomplete one after the time limit of the pods. Each further call returns the newest view after a
-    /// change. Cancelling a call loses no change.
-    pub async fn next(&mut self) -> View {
+    /// Waits for the next view. The first is the first complete one, or an incomplete one after the
+    /// time limit of the pods. Each further call returns the newest view after a change. Cancelling
+    /// a call loses no change.
+    pub async fn next_view(&mut self) -> ClustersView {
         loop {
             // The sender exists as long as the task, and the task as long as this value.
             if self.views.changed().await.is_err() {
@@ -135,155 +143,169 @@ impl Watching {
     }
 }
 
-struct Engine {
+struct ViewBuilder {
     watcher: Watcher,
-    depth: Depth,
-    every: Duration,
+    depth: ObserveOptions,
+    sample_interval: Duration,
     objects: WatchedObjects,
-    nodes: Nodes,
-    /// Of the API groups that own a StatefulSet.
-    operators: BTreeMap<ApiGroup, Followed<OperatorView>>,
-    scope: Option<String>,
-    asking: BTreeMap<PodKey, Asking>,
-    reasons: Reasons,
+    nodes: NodeWatches,
+    /// The watches of `MariaDB` objects, for the API groups that own a StatefulSet.
+    operators: BTreeMap<OperatorApiGroup, WatchHandle<OperatorView>>,
+    namespace: Option<String>,
+    pollers: BTreeMap<ContainerRunKey, PollerHandle>,
+    failure_reasons: FailureReasonCache,
     permits: Arc<Semaphore>,
-    reached: tokio::sync::watch::Receiver<Option<Lost>>,
+    outages: tokio::sync::watch::Receiver<Option<LostUpdates>>,
     /// The last view while the API server responded.
-    last: Option<View>,
+    last_view: Option<ClustersView>,
 }
 
 struct WatchedObjects {
-    sets: Followed<StatefulSet>,
-    pods: Followed<OwnedPod>,
-    claims: Followed<Claim>,
-    services: Followed<Service>,
-    slices: Followed<EndpointSlice>,
-    events: Followed<Event>,
+    sets: WatchHandle<StatefulSet>,
+    pods: WatchHandle<OwnedPod>,
+    claims: WatchHandle<Claim>,
+    services: WatchHandle<Service>,
+    slices: WatchHandle<EndpointSlice>,
+    events: WatchHandle<Event>,
 }
 
-/// For one cluster, only its own nodes: there may be thousands.
-enum Nodes {
-    Own(BTreeMap<String, Followed<Node>>),
-    All(Followed<Node>),
+/// The watches of nodes. For one cluster only its own nodes are watched, because there may be
+/// thousands.
+enum NodeWatches {
+    OfCluster(BTreeMap<String, WatchHandle<Node>>),
+    All(WatchHandle<Node>),
 }
 
-/// A container that is checked. A restart makes it another one.
+/// Identifies one run of a container that is checked; a restart changes the key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct PodKey {
+struct ContainerRunKey {
     pod: PodRef,
     uid: String,
     restarts: u32,
     since: Option<Timestamp>,
 }
 
-impl Engine {
-    fn new(api: &Api, watched: &Watched, depth: Depth, every: Duration) -> Self {
-        let reach = Reach::new(api, depth.clock);
-        let reached = reach.follow();
+impl ViewBuilder {
+    fn new(
+        api: &Api,
+        selection: &WatchSelection,
+        depth: ObserveOptions,
+        sample_interval: Duration,
+    ) -> Self {
+        let reachability = ApiReachability::new(api, depth.clock);
+        let outages = reachability.subscribe();
         let watcher = Watcher {
             api: api.clone(),
-            reach,
+            reachability,
             clock: depth.clock,
             changed: Arc::new(Notify::new()),
         };
-        let scope = watched.scope();
-        let (sets, pods, nodes) = match watched {
-            Watched::One { target, selector } => {
-                let own: Vec<String> = selector
+
+        let scope = selection.scope();
+        let (sets, pods, nodes) = match selection {
+            WatchSelection::One { target, selector } => {
+                let requirements: Vec<String> = selector
                     .iter()
                     .map(|(key, value)| format!("{key}={value}"))
                     .collect();
-                let own = own.join(",");
-                let pods = if own.is_empty() {
-                    Pods::OfAnySet
+                let label_selector = requirements.join(",");
+                let pods = if label_selector.is_empty() {
+                    PodFilter::AnyStatefulSet
                 } else {
-                    Pods::Selected(&own)
+                    PodFilter::LabelSelector(&label_selector)
                 };
-                let sets = watcher.stateful_sets(scope, Some(&target.name), None);
+                let sets = watcher.watch_stateful_sets(scope, Some(&target.name), None);
                 (
                     sets,
-                    watcher.pods(scope, &pods),
-                    Nodes::Own(BTreeMap::new()),
+                    watcher.watch_pods(scope, &pods),
+                    NodeWatches::OfCluster(BTreeMap::new()),
                 )
             }
-            Watched::Many { labels, .. } => {
-                let sets = watcher.stateful_sets(scope, None, labels.as_deref());
+            WatchSelection::Many { labels, .. } => {
+                let sets = watcher.watch_stateful_sets(scope, None, labels.as_deref());
                 (
                     sets,
-                    watcher.pods(scope, &Pods::OfAnySet),
-                    Nodes::All(watcher.nodes(None)),
+                    watcher.watch_pods(scope, &PodFilter::AnyStatefulSet),
+                    NodeWatches::All(watcher.watch_nodes(None)),
                 )
             }
         };
+
         let objects = WatchedObjects {
             sets,
             pods,
-            claims: watcher.claims(scope),
-            services: watcher.services(scope),
-            slices: watcher.endpoint_slices(scope),
-            events: watcher.events(scope),
+            claims: watcher.watch_claims(scope),
+            services: watcher.watch_services(scope),
+            slices: watcher.watch_endpoint_slices(scope),
+            events: watcher.watch_events(scope),
         };
-        let permits = Arc::new(Semaphore::new(CHECKS));
-        let scope = scope.namespace().map(str::to_owned);
-        let (operators, asking, reasons) = (BTreeMap::new(), BTreeMap::new(), Reasons::default());
+
+        let permits = Arc::new(Semaphore::new(MAX_PARALLEL_CHECKS));
+        let namespace = scope.namespace().map(str::to_owned);
+        let operators = BTreeMap::new();
+        let pollers = BTreeMap::new();
+        let failure_reasons = FailureReasonCache::default();
         Self {
             watcher,
             depth,
-            every,
+            sample_interval,
             objects,
             nodes,
             operators,
-            scope,
-            asking,
-            reasons,
+            namespace,
+            pollers,
+            failure_reasons,
             permits,
-            reached,
-            last: None,
+            outages,
+            last_view: None,
         }
     }
 
-    async fn next(&mut self) -> View {
-        if self.last.is_none() {
-            return self.first().await;
+    async fn next_view(&mut self) -> ClustersView {
+        if self.last_view.is_none() {
+            return self.first_view().await;
         }
-        self.change().await;
-        let deadline = Instant::now() + NEW_POD;
+
+        self.wait_for_change().await;
+        let deadline = Instant::now() + FIRST_SAMPLE_TIMEOUT;
         loop {
-            let view = self.view();
-            if view.lost.is_some() || self.has_asked(&view) || Instant::now() >= deadline {
+            let view = self.build_view();
+            if view.outage.is_some() || self.has_sampled_all(&view) || Instant::now() >= deadline {
                 return view;
             }
             // Every new container is unchecked for a moment, which is no change.
-            drop(timeout_at(deadline, self.change()).await);
+            drop(timeout_at(deadline, self.wait_for_change()).await);
         }
     }
 
-    async fn first(&mut self) -> View {
-        // Objects have the time limits of their requests. The time of the pods starts when their names are known.
+    async fn first_view(&mut self) -> ClustersView {
+        // Objects have the time limits of their requests. The time of the pods starts when their
+        // names are known.
         let mut deadline = None;
         loop {
-            let view = self.view();
-            let known = self.objects.sets.is_known() && self.objects.pods.is_known();
-            let lost = view.lost.is_some();
-            if lost
-                || (known && self.is_complete(&view))
+            let view = self.build_view();
+            let has_objects = self.objects.sets.has_response() && self.objects.pods.has_response();
+            let has_outage = view.outage.is_some();
+            if has_outage
+                || (has_objects && self.is_complete(&view))
                 || deadline.is_some_and(|deadline| Instant::now() >= deadline)
             {
-                self.last = Some(view.clone());
+                self.last_view = Some(view.clone());
                 return view;
             }
-            if known && deadline.is_none() {
+
+            if has_objects && deadline.is_none() {
                 deadline =
                     Some(Instant::now() + self.depth.pod_timeout + Duration::from_millis(200));
             }
             match deadline {
-                Some(deadline) => drop(timeout_at(deadline, self.change()).await),
-                None => self.change().await,
+                Some(deadline) => drop(timeout_at(deadline, self.wait_for_change()).await),
+                None => self.wait_for_change().await,
             }
         }
     }
 
-    fn is_complete(&self, view: &View) -> bool {
+    fn is_complete(&self, view: &ClustersView) -> bool {
         let WatchedObjects {
             claims,
             services,
@@ -292,71 +314,83 @@ impl Engine {
             ..
         } = &self.objects;
         let nodes = match &self.nodes {
-            Nodes::Own(nodes) => nodes.values().all(Followed::is_known),
-            Nodes::All(nodes) => nodes.is_known(),
+            NodeWatches::OfCluster(nodes) => nodes.values().all(WatchHandle::has_response),
+            NodeWatches::All(nodes) => nodes.has_response(),
         };
-        let extras =
-            claims.is_known() && services.is_known() && slices.is_known() && events.is_known();
-        extras && nodes && self.operators.values().all(Followed::is_known) && self.has_asked(view)
+        let extras = claims.has_response()
+            && services.has_response()
+            && slices.has_response()
+            && events.has_response();
+        extras
+            && nodes
+            && self.operators.values().all(WatchHandle::has_response)
+            && self.has_sampled_all(view)
     }
 
     /// Whether every server that can be checked has been checked.
-    fn has_asked(&self, view: &View) -> bool {
-        !self.depth.exec
+    fn has_sampled_all(&self, view: &ClustersView) -> bool {
+        !self.depth.should_exec
             || !view
                 .clusters
                 .iter()
                 .flat_map(|snapshot| snapshot.members.values())
-                .any(is_askable)
+                .any(can_be_sampled)
     }
 
-    async fn change(&mut self) {
+    async fn wait_for_change(&mut self) {
         let changed = Arc::clone(&self.watcher.changed);
         tokio::select! {
-            () = changed.notified() => sleep(TOGETHER).await,
-            _ = self.reached.changed() => {}
+            () = changed.notified() => sleep(DEBOUNCE_INTERVAL).await,
+            _ = self.outages.changed() => {}
         }
     }
 
-    /// The current view. Starts to check new pods, and stops to check those that are gone.
-    fn view(&mut self) -> View {
-        let lost = self.lost();
-        if let (Some(lost), Some(last)) = (&lost, &self.last) {
-            return View {
-                lost: Some(lost.clone()),
-                ..last.clone()
+    /// Builds the current view. Starts to check new pods, and stops checking those that are gone.
+    fn build_view(&mut self) -> ClustersView {
+        let outage = self.current_outage();
+        if let (Some(outage), Some(last_view)) = (&outage, &self.last_view) {
+            return ClustersView {
+                outage: Some(outage.clone()),
+                ..last_view.clone()
             };
         }
+
         let now = self.depth.clock.now();
-        let mut clusters = self.snapshots(now);
-        self.ask(&mut clusters);
-        self.share(&mut clusters);
-        for seen in &mut clusters {
-            self.reasons.tell(&self.watcher, seen, self.depth);
+        let mut clusters = self.initial_snapshots(now);
+        self.add_samples(&mut clusters);
+        self.add_optional_objects(&mut clusters);
+        for snapshot in &mut clusters {
+            self.failure_reasons
+                .add_to_snapshot(&self.watcher, snapshot, self.depth);
         }
-        let view = View {
+
+        let view = ClustersView {
             clusters,
-            lost,
-            forbidden: self.forbidden(),
+            outage,
+            missing_permission: self.find_missing_permission(),
         };
-        if self.last.is_some() {
-            self.last = Some(view.clone());
+        if self.last_view.is_some() {
+            self.last_view = Some(view.clone());
         }
         view
     }
 
-    /// The API server cannot be reached, or does not return what is required.
-    fn lost(&self) -> Option<Lost> {
+    /// The current outage, if the API server cannot be reached or does not return the required
+    /// objects.
+    fn current_outage(&self) -> Option<LostUpdates> {
         let WatchedObjects { sets, pods, .. } = &self.objects;
         self.watcher
-            .reach
-            .lost()
-            .or_else(|| sets.lost())
-            .or_else(|| pods.lost())
+            .reachability
+            .current_outage()
+            .or_else(|| sets.outage())
+            .or_else(|| pods.outage())
     }
 
-    fn forbidden(&self) -> Option<String> {
-        let whys = [self.objects.sets.unknown(), self.objects.pods.unknown()];
+    fn find_missing_permission(&self) -> Option<String> {
+        let whys = [
+            self.objects.sets.unknown_reason(),
+            self.objects.pods.unknown_reason(),
+        ];
         whys.into_iter().flatten().find_map(|why| {
             if let Why::Forbidden(permission) = why {
                 Some(permission)
@@ -366,150 +400,164 @@ impl Engine {
         })
     }
 
-    fn snapshots(&self, now: Timestamp) -> Vec<Snapshot> {
-        let (Fact::Known(sets), Fact::Known(mut pods)) =
-            (self.objects.sets.all(), self.objects.pods.by_namespace())
-        else {
+    fn initial_snapshots(&self, now: Timestamp) -> Vec<Snapshot> {
+        let (Fact::Known(sets), Fact::Known(mut pods)) = (
+            self.objects.sets.objects(),
+            self.objects.pods.by_namespace(),
+        ) else {
             return Vec::new();
         };
+
         let snapshot = |set: StatefulSet| {
             let (own, others) = pods
                 .remove(&set.namespace)
                 .unwrap_or_default()
                 .into_iter()
-                .partition::<Vec<_>, _>(|pod| pod.controller.as_ref() == Some(&set.uid));
+                .partition::<Vec<_>, _>(|pod| pod.controller_uid.as_ref() == Some(&set.uid));
             pods.insert(set.namespace.clone(), others);
-            let own = pods_of(&set, own.into_iter());
-            assemble::snapshot(set, own, now)
+            let own = owned_pods(&set, own.into_iter());
+            assemble::initial_snapshot(set, own, now)
         };
         sets.into_iter().map(snapshot).collect()
     }
 
     /// Adds the newest samples to the members that can be checked.
-    fn ask(&mut self, clusters: &mut [Snapshot]) {
-        if !self.depth.exec {
+    fn add_samples(&mut self, clusters: &mut [Snapshot]) {
+        if !self.depth.should_exec {
             return;
         }
+
         let running = |snapshot: &Snapshot| {
             snapshot
                 .members
                 .values()
-                .filter(|member| is_askable(member))
+                .filter(|member| can_be_sampled(member))
                 .count()
         };
         let total: usize = clusters.iter().map(running).sum();
-        let pace = if total <= SESSIONS {
-            PollingPace::Session(self.every)
+        let pace = if total <= MAX_OPEN_SESSIONS {
+            PollingMode::Session(self.sample_interval)
         } else {
-            let every =
-                Duration::from_secs(1) * u32::try_from(total).unwrap_or(u32::MAX) / CHECKS_A_SECOND;
-            PollingPace::Observations {
-                every,
+            let sample_interval = Duration::from_secs(1) * u32::try_from(total).unwrap_or(u32::MAX)
+                / MAX_CHECKS_PER_SECOND;
+            PollingMode::ExecPerCheck {
+                interval: sample_interval,
                 permits: Arc::clone(&self.permits),
             }
         };
-        let mut wanted = BTreeSet::new();
+
+        let mut active_keys = BTreeSet::new();
         for snapshot in clusters {
             let layout = snapshot.objects.stateful_set.layout.clone();
             for member in snapshot
                 .members
                 .values_mut()
-                .filter(|member| is_askable(member))
+                .filter(|member| can_be_sampled(member))
             {
                 let Some(pod) = &member.pod else { continue };
                 let Some(container) = pod
                     .containers
                     .iter()
-                    .find(|container| container.name == layout.container)
+                    .find(|container| container.name == layout.server_container)
                 else {
                     continue;
                 };
                 let ContainerState::Running { since } = container.state else {
                     continue;
                 };
-                let place = PodRef {
+
+                let pod_ref = PodRef {
                     namespace: snapshot.target.namespace.clone(),
                     name: pod.name.clone(),
-                    container: layout.container.clone(),
+                    container: layout.server_container.clone(),
                 };
-                let key = PodKey {
-                    pod: place.clone(),
+                let key = ContainerRunKey {
+                    pod: pod_ref.clone(),
                     uid: pod.uid.clone(),
-                    restarts: container.restarts,
+                    restarts: container.restart_count,
                     since,
                 };
-                let asking = self.asking.entry(key.clone()).or_insert_with(|| {
-                    Asking::start(&self.watcher, place, &layout, self.depth, pace.clone())
+                let poller = self.pollers.entry(key.clone()).or_insert_with(|| {
+                    PollerHandle::start(&self.watcher, pod_ref, &layout, self.depth, pace.clone())
                 });
-                if let Some(sample) = asking.last(self.depth.pod_timeout) {
+                if let Some(sample) = poller.latest_sample(self.depth.pod_timeout) {
                     member.server = sample.server;
                     member.files = sample.files;
                 }
-                wanted.insert(key);
+                active_keys.insert(key);
             }
         }
-        self.asking.retain(|key, _| wanted.contains(key));
+
+        self.pollers.retain(|key, _| active_keys.contains(key));
     }
 
-    fn share(&mut self, clusters: &mut [Snapshot]) {
+    fn add_optional_objects(&mut self, clusters: &mut [Snapshot]) {
         let mut events = self.objects.events.by_namespace();
         if let Fact::Known(events) = &mut events {
             events
                 .values_mut()
-                .for_each(|events| events.sort_by_key(|event| event.last));
+                .for_each(|events| events.sort_by_key(|event| event.last_seen_at));
         }
-        let found = ListedExtras {
+
+        let found = OptionalObjects {
             claims: self.objects.claims.by_namespace(),
             services: self.objects.services.by_namespace(),
             slices: self.objects.slices.by_namespace(),
             events,
         };
-        let nodes = self.nodes_of(clusters);
+        let nodes = self.watch_cluster_nodes(clusters);
         for snapshot in clusters {
-            found.share(snapshot);
+            found.add_to_snapshot(snapshot);
             snapshot.objects.nodes.clone_from(&nodes);
-            self.manage(snapshot);
+            self.add_manager(snapshot);
         }
     }
 
-    /// Backups are not watched: they do not change while a user watches a cluster.
-    fn manage(&mut self, snapshot: &mut Snapshot) {
+    /// Adds the `MariaDB` object of the operator that owns the StatefulSet. Backups are not
+    /// watched: they do not change while a user watches a cluster.
+    fn add_manager(&mut self, snapshot: &mut Snapshot) {
         let set = &snapshot.objects.stateful_set;
-        let Some(group) = set.owner.as_ref().and_then(Owner::operator) else {
+        let Some(group) = set
+            .owner
+            .as_ref()
+            .and_then(ControllerRef::operator_api_group)
+        else {
             return;
         };
+
         let scope = self
-            .scope
+            .namespace
             .as_deref()
-            .map_or(Scope::AllNamespaces, Scope::Namespace);
+            .map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace);
         let watcher = &self.watcher;
         let views = self
             .operators
             .entry(group)
-            .or_insert_with(|| watcher.operator_views(scope, group));
-        let own = views.all().map(|views| {
+            .or_insert_with(|| watcher.watch_operator_views(scope, group));
+        let own = views.objects().map(|views| {
             views
                 .into_iter()
                 .find(|view| (&view.namespace, &view.name) == (&set.namespace, &set.name))
         });
-        snapshot.objects.manager = Manager::of(set, own);
+        snapshot.objects.manager = Manager::detect(set, own);
     }
 
-    fn nodes_of(&mut self, clusters: &[Snapshot]) -> Fact<Vec<Node>> {
+    fn watch_cluster_nodes(&mut self, clusters: &[Snapshot]) -> Fact<Vec<Node>> {
         match &mut self.nodes {
-            Nodes::All(nodes) => nodes.all(),
-            Nodes::Own(followed) => {
-                let names: BTreeSet<String> = clusters.iter().flat_map(super::nodes_of).collect();
-                followed.retain(|name, _| names.contains(name));
+            NodeWatches::All(nodes) => nodes.objects(),
+            NodeWatches::OfCluster(watches) => {
+                let names: BTreeSet<String> =
+                    clusters.iter().flat_map(super::member_node_names).collect();
+                watches.retain(|name, _| names.contains(name));
                 for name in names {
                     let watcher = &self.watcher;
-                    followed
+                    watches
                         .entry(name)
-                        .or_insert_with_key(|name| watcher.nodes(Some(name)));
+                        .or_insert_with_key(|name| watcher.watch_nodes(Some(name)));
                 }
-                let found: Result<Vec<Vec<Node>>, Why> = followed
+                let found: Result<Vec<Vec<Node>>, Why> = watches
                     .values()
-                    .map(|node| node.all().known().cloned().map_err(Clone::clone))
+                    .map(|node| node.objects().known().cloned().map_err(Clone::clone))
                     .collect();
                 Fact::from(found.map(|nodes| nodes.into_iter().flatten().collect()))
             }
@@ -517,7 +565,7 @@ impl Engine {
     }
 }
 
-/// Its container runs, so its server can be checked.
-fn is_askable(member: &Member) -> bool {
+/// Whether the member's container runs, so that its server can be checked.
+fn can_be_sampled(member: &Member) -> bool {
     member.server == Fact::Unknown(Why::NotAsked)
 }

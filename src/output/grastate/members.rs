@@ -1,124 +1,147 @@
-//! One data directory in the document.
+//! One member in the document of `galera grastate`.
 
 use serde::Serialize;
 
 use crate::carry_out::grastate::GrastateReport;
-use crate::decide::election::{Candidate, PositionSource, ReportedPosition, Trust};
+use crate::decide::election::{
+    DirectoryTrust, ElectionCandidate, PositionSource, ReportedPosition,
+};
 use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::names::Ordinal;
-use crate::output::status::Unknown;
+use crate::output::status::UnknownReason;
 
-use super::words;
+use super::messages;
 
 /// A member of the cluster, by its ordinal.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GrastateMember {
-    /// The name of its pod, whether it exists or not.
+    /// The name of the member's pod, whether or not it exists.
     pub name: String,
-    pub exists: bool,
-    /// The content of its data directory, if it could be read.
+    #[serde(rename = "exists")]
+    pub pod_exists: bool,
+    /// The state files in the member's data directory. `null` if they could not be read.
     pub files: Option<FilesStatus>,
-    pub files_unknown: Option<Unknown>,
-    /// The best position that is known, trusted or not.
+    pub files_unknown: Option<UnknownReason>,
+    /// The best known position of the member, whether or not it can be trusted.
     pub position: Option<PositionStatus>,
-    /// Why no position is known. Also `null` if the recovery found none.
+    /// Why no position is known. `null` if a position is known, or if the recovery found none.
     pub position_unknown: Option<String>,
-    /// `whole`, `never` (must not be bootstrapped) or `unread`.
+    /// Whether the data can be used: `whole` (complete), `never` (must not be bootstrapped) or
+    /// `unread`.
     pub trust: String,
-    /// Reasons against it.
-    pub because: Vec<String>,
-    /// What would be lost if it were bootstrapped. Also empty if it must not be bootstrapped.
+    /// The reasons against bootstrapping this member.
+    #[serde(rename = "because")]
+    pub objections: Vec<String>,
+    /// What would be lost if this member were bootstrapped. Also empty if it must not be
+    /// bootstrapped.
     pub losses: Vec<String>,
 }
 
-/// The state files.
+/// The state files in a data directory.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesStatus {
-    /// `container` or `helper`.
+    /// What read the files: `container` or `helper`.
     pub read_by: String,
     pub datadir: String,
-    /// `absent`, `empty`, `damaged` or `present`.
+    /// The state of `grastate.dat`: `absent`, `empty`, `damaged` or `present`.
     pub grastate: String,
     pub uuid: Option<String>,
-    /// `null`: -1, which means unknown.
+    /// The seqno in `grastate.dat`; `-1` means unknown. `null` if the file is absent, empty or
+    /// damaged.
     pub seqno: Option<String>,
     pub safe_to_bootstrap: Option<bool>,
-    /// `absent`, `empty`, `damaged` or `present`; present unless the server stopped cleanly.
+    /// The state of `gvwstate.dat`: `absent`, `empty`, `damaged` or `present`. It is present unless
+    /// the server stopped cleanly.
     pub gvwstate: String,
     /// Marks of a state transfer that is running or was interrupted.
-    pub markers: Vec<String>,
+    #[serde(rename = "markers")]
+    pub transfer_markers: Vec<String>,
     /// Whether there is a database in the directory.
-    pub initialised: bool,
+    #[serde(rename = "initialised")]
+    pub is_initialised: bool,
     /// Whether a server process is running.
-    pub server_runs: bool,
-    /// The last version whose system tables are installed.
+    #[serde(rename = "serverRuns")]
+    pub is_server_running: bool,
+    /// The MariaDB version that last installed or upgraded the system tables.
     pub version: Option<String>,
 }
 
-/// A position: state UUID and seqno.
+/// A Galera position: state UUID and seqno.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PositionStatus {
     pub uuid: String,
     pub seqno: String,
-    /// `sql`, `grastate`, `recovery` (in a helper pod) or `startLog` (the log of the last start).
-    pub from: String,
+    /// The source of the position: `sql`, `grastate`, `recovery` (in a helper pod) or `startLog`
+    /// (the log of the last start).
+    #[serde(rename = "from")]
+    pub source: String,
 }
 
-pub(super) fn all(report: &GrastateReport) -> Vec<GrastateMember> {
+pub(super) fn member_statuses(report: &GrastateReport) -> Vec<GrastateMember> {
     report
         .election
         .candidates
         .iter()
-        .map(|(ordinal, candidate)| member(report, *ordinal, candidate))
+        .map(|(ordinal, candidate)| member_status(report, *ordinal, candidate))
         .collect()
 }
 
-fn member(report: &GrastateReport, ordinal: Ordinal, candidate: &Candidate) -> GrastateMember {
-    let member = &report.seen.members[&ordinal];
+fn member_status(
+    report: &GrastateReport,
+    ordinal: Ordinal,
+    candidate: &ElectionCandidate,
+) -> GrastateMember {
+    let member = &report.snapshot.members[&ordinal];
     let trust = match &candidate.trust {
-        Trust::Whole => "whole",
-        Trust::Never(_) => "never",
-        Trust::Unread(_) => "unread",
+        DirectoryTrust::Complete => "whole",
+        DirectoryTrust::Disqualified(_) => "never",
+        DirectoryTrust::Unread(_) => "unread",
     };
     let unread = match &candidate.trust {
-        Trust::Unread(why) => Some(why),
+        DirectoryTrust::Unread(why) => Some(why),
         _ => None,
     };
     let files = member.files.known().ok().filter(|_| unread.is_none());
+
     GrastateMember {
-        name: report.seen.pod_name(ordinal),
-        exists: member.pod.is_some(),
-        files: files.map(|disk| FilesStatus::new(disk, report.by_helper.contains(&ordinal))),
+        name: report.snapshot.pod_name(ordinal),
+        pod_exists: member.pod.is_some(),
+        files: files.map(|disk| FilesStatus::new(disk, report.read_by_helper.contains(&ordinal))),
         files_unknown: unread.map(Into::into),
-        position: candidate.at().map(|at| PositionStatus {
+        position: candidate.known_position().map(|at| PositionStatus {
             uuid: at.uuid.to_string(),
             seqno: at.seqno.to_string(),
-            from: source(at.from).to_owned(),
+            source: position_source_name(at.source).to_owned(),
         }),
         position_unknown: match &candidate.position {
-            ReportedPosition::Unknown(why) if candidate.counts() && unread.is_none() => {
+            ReportedPosition::Unknown(why)
+                if candidate.may_have_unique_data() && unread.is_none() =>
+            {
                 Some(why.clone())
             }
             _ => None,
         },
         trust: trust.to_owned(),
-        because: words::because(candidate),
+        objections: messages::describe_objections(candidate),
         losses: candidate
             .losses
             .iter()
-            .map(|loss| words::loss(report, loss))
-            .chain(words::outside_loss(report).filter(|_| candidate.trust == Trust::Whole))
+            .map(|loss| messages::describe_loss(report, loss))
+            .chain(
+                messages::describe_outside_loss(report)
+                    .filter(|_| candidate.trust == DirectoryTrust::Complete),
+            )
             .collect(),
     }
 }
 
-const fn source(source: PositionSource) -> &'static str {
+const fn position_source_name(source: PositionSource) -> &'static str {
     match source {
         PositionSource::Sql => "sql",
         PositionSource::Grastate => "grastate",
@@ -128,27 +151,33 @@ const fn source(source: PositionSource) -> &'static str {
 }
 
 impl FilesStatus {
-    fn new(disk: &Disk, by_helper: bool) -> Self {
+    fn new(disk: &Disk, is_read_by_helper: bool) -> Self {
         let grastate = disk.grastate.parsed();
         let seqno =
             |seqno: Option<u64>| seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+
         Self {
-            read_by: if by_helper { "helper" } else { "container" }.to_owned(),
+            read_by: if is_read_by_helper {
+                "helper"
+            } else {
+                "container"
+            }
+            .to_owned(),
             datadir: disk.datadir.clone(),
-            grastate: presence(&disk.grastate).to_owned(),
+            grastate: file_state_name(&disk.grastate).to_owned(),
             uuid: grastate.map(|state| state.uuid.to_string()),
             seqno: grastate.map(|state| seqno(state.seqno)),
             safe_to_bootstrap: grastate.and_then(|state| state.safe_to_bootstrap),
-            gvwstate: presence(&disk.gvwstate).to_owned(),
-            markers: disk.transfer_markers.clone(),
-            initialised: disk.initialised,
-            server_runs: disk.process != ServerProcess::None,
+            gvwstate: file_state_name(&disk.gvwstate).to_owned(),
+            transfer_markers: disk.transfer_markers.clone(),
+            is_initialised: disk.is_initialised,
+            is_server_running: disk.process != ServerProcess::NotRunning,
             version: disk.upgrade_info.clone(),
         }
     }
 }
 
-const fn presence<T>(file: &StateFile<T>) -> &'static str {
+const fn file_state_name<T>(file: &StateFile<T>) -> &'static str {
     match file {
         StateFile::Absent => "absent",
         StateFile::Empty => "empty",

@@ -1,81 +1,91 @@
-//! `galera grastate`: one value, as a document and as the screen.
+//! The output of `galera grastate`, as a document and as text.
 
 mod members;
+mod messages;
 mod screen;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::carry_out::grastate::{GrastateReport, HelperState, HelpersNotCreated, PlannedHelper};
-use crate::decide::election::outside::assess_elected;
+use crate::decide::election::outside::assess_outside_for_elected;
 use crate::decide::election::{self, ElectionOutcome, OperatorChoice};
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::Helper;
 use crate::failure::Exit;
 use crate::model::fact::Why;
 use crate::model::names::Target;
-use crate::output::command_line::OwnFlags;
-use crate::output::status::Unknown;
-use crate::output::styled::Styled;
+use crate::output::command_line::InheritedFlags;
+use crate::output::status::UnknownReason;
+use crate::output::styled::StyledText;
 
-use super::Screen;
+use super::CommandOutput;
 
-pub use members::{FilesStatus, GrastateMember, PositionStatus};
+pub use members::{FilesStatus, GrastateMember};
 
 /// The state files of a Galera cluster, and from which member it can be bootstrapped.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Grastate"))]
-pub struct GrastateScreen {
-    pub taken: Timestamp,
+pub struct GrastateOutput {
+    #[serde(rename = "taken")]
+    pub checked_at: Timestamp,
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
     pub exit_code: u8,
     pub election: ElectionStatus,
-    /// All ordinals of the StatefulSet, and all other pods and volumes of it.
+    /// All ordinals of the StatefulSet, and any other pods and volumes that belong to it.
     pub members: Vec<GrastateMember>,
-    /// Only for clusters of mariadb-operator: the pod that it would bootstrap.
-    pub operator: Option<OperatorChoiceStatus>,
-    /// Pods that were planned for reading or recovery.
+    /// The pod that mariadb-operator would bootstrap. `null` if it does not manage the cluster.
+    #[serde(rename = "operator")]
+    pub operator_choice: Option<OperatorChoiceStatus>,
+    /// The helper pods that were planned, to read files or to recover positions.
     pub helpers: Vec<HelperStatus>,
-    /// Why the planned helper pods were not created: `dryRun`, `denied`, `declined` or `nobodyToAsk`.
-    pub stopped: Option<String>,
-    /// The same as one sentence.
-    pub stopped_because: Option<String>,
+    /// Why the planned helper pods were not created: `dryRun`, `denied`, `declined` or
+    /// `nobodyToAsk`.
+    #[serde(rename = "stopped")]
+    pub not_created_reason: Option<String>,
+    /// Why the planned helper pods were not created, as a sentence.
+    #[serde(rename = "stoppedBecause")]
+    pub not_created_message: Option<String>,
     /// Why positions were not recovered although `--recover-positions` was set.
-    pub not_recovered: Option<String>,
-    /// Jobs of the plugin whose deletion is not confirmed. They end at their deadline.
-    pub left: Vec<String>,
-    /// Notes about the election.
+    #[serde(rename = "notRecovered")]
+    pub not_recovered_reason: Option<String>,
+    /// Helper Jobs whose deletion is not confirmed. Kubernetes ends them at their deadline.
+    #[serde(rename = "left")]
+    pub leftover_jobs: Vec<String>,
+    /// Caveats about the result of the election.
     pub cautions: Vec<String>,
-    /// What to run next.
-    pub next: Vec<String>,
+    /// The commands to run next.
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
     #[serde(skip)]
     exit: Exit,
-    /// A member was elected, although some outside of the StatefulSet were not read.
+    /// Whether a member was elected although some members outside of the StatefulSet were not read.
     #[serde(skip)]
     has_unread_outsiders: bool,
 }
 
-/// The election.
+/// The election of the member from which the cluster can be bootstrapped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ElectionStatus {
-    /// `notNeeded`, `elected` or `refused`.
+    /// The result of the election: `notNeeded`, `elected` or `refused`.
     pub result: String,
     /// The pod that can be bootstrapped.
     pub pod: Option<String>,
-    /// Other pods at the same position.
-    pub tied: Vec<String>,
-    /// The members of the primary component, if there is one: no election is required.
-    pub primary: Vec<String>,
-    /// One sentence.
+    /// Other pods at the same position as the elected one.
+    #[serde(rename = "tied")]
+    pub tied_pods: Vec<String>,
+    /// The members of the primary component, if there is one. Then no election is required.
+    #[serde(rename = "primary")]
+    pub primary_members: Vec<String>,
+    /// The result of the election, as one sentence.
     pub message: String,
     /// Why no member can be bootstrapped.
     pub reasons: Vec<ElectionReasonStatus>,
@@ -86,7 +96,7 @@ pub struct ElectionStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "ReasonStatus"))]
 pub struct ElectionReasonStatus {
-    /// One word, for example `Unread`, `Histories`, `PositionUnknown`.
+    /// The reason as one word, for example `Unread`, `Histories` or `PositionUnknown`.
     pub reason: String,
     pub pods: Vec<String>,
     pub message: String,
@@ -98,89 +108,95 @@ pub struct ElectionReasonStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "OperatorStatus"))]
 pub struct OperatorChoiceStatus {
-    /// The pod. `null`: it would first recover positions.
+    /// The pod that the operator would bootstrap. `null` if it would first recover positions.
     pub pod: Option<String>,
     /// Whether the plugin would choose another pod.
-    pub differs: bool,
+    #[serde(rename = "differs")]
+    pub differs_from_election: bool,
     pub message: String,
 }
 
-/// A helper pod.
+/// A helper pod that reads a volume or recovers a position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HelperStatus {
-    /// The name of its Job.
+    /// The name of the helper's Job.
     pub name: String,
-    /// The pod whose volume it mounts.
+    /// The pod whose volume the helper mounts.
     pub pod: String,
-    /// `inspect` or `recover`.
+    /// What the helper does: `inspect` or `recover`.
     pub kind: String,
-    pub claims: Vec<ClaimStatus>,
-    /// The node it must run on.
+    pub claims: Vec<MountedClaimStatus>,
+    /// The node that the helper must run on.
     pub node: Option<String>,
     pub image: String,
-    /// The deadline at which Kubernetes ends it.
+    /// The time after which Kubernetes ends the helper.
     pub lifetime_seconds: u64,
-    /// `planned`, `accepted` (by a server dry-run), `denied` or `used`.
+    /// The state of the helper: `planned`, `accepted` (by a server-side dry run), `denied` or
+    /// `used`.
     pub state: String,
-    pub denied: Option<Unknown>,
+    #[serde(rename = "denied")]
+    pub denial: Option<UnknownReason>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ClaimStatus {
+#[cfg_attr(test, schemars(rename = "ClaimStatus"))]
+pub struct MountedClaimStatus {
     pub name: String,
-    pub writable: bool,
+    #[serde(rename = "writable")]
+    pub is_writable: bool,
 }
 
-impl GrastateScreen {
+impl GrastateOutput {
     #[must_use]
-    pub fn new(report: &GrastateReport, left: &[String], flags: &OwnFlags) -> Self {
-        let exit = exit(report);
-        let manager = report.seen.objects.manager.operator();
-        let next = words::next(report)
+    pub fn new(report: &GrastateReport, leftover_jobs: &[String], flags: &InheritedFlags) -> Self {
+        let exit = report_exit_status(report);
+        let manager = report.snapshot.objects.manager.operator();
+        let next_commands = messages::next_commands(report)
             .iter()
-            .map(|command| flags.line(command, &report.seen.target.namespace))
+            .map(|command| flags.format_command(command, &report.snapshot.target.namespace))
             .collect();
+
         Self {
-            taken: report.seen.taken,
-            namespace: report.seen.target.namespace.clone(),
-            name: report.seen.target.name.clone(),
+            checked_at: report.snapshot.taken_at,
+            namespace: report.snapshot.target.namespace.clone(),
+            name: report.snapshot.target.name.clone(),
             exit_code: exit.code(),
             election: ElectionStatus::new(report),
-            members: members::all(report),
-            operator: manager
-                .is_some_and(|operator| operator.owns)
+            members: members::member_statuses(report),
+            operator_choice: manager
+                .is_some_and(|operator| operator.owns_stateful_set)
                 .then(|| OperatorChoiceStatus::new(report)),
             helpers: report
                 .helpers
                 .iter()
-                .map(HelperStatus::new(report))
+                .map(HelperStatus::converter(report))
                 .collect(),
-            stopped: report
-                .stopped
-                .map(|stopped| stopped_word(stopped).to_owned()),
-            stopped_because: words::stopped(report),
-            not_recovered: report.not_recovered.clone(),
-            left: left.to_vec(),
-            cautions: words::cautions(report)
+            not_created_reason: report
+                .stop_reason
+                .map(|stopped| not_created_reason_name(stopped).to_owned()),
+            not_created_message: messages::describe_helpers_not_created(report),
+            not_recovered_reason: report.recovery_skip_reason.clone(),
+            leftover_jobs: leftover_jobs.to_vec(),
+            cautions: messages::election_caveats(report)
                 .into_iter()
                 .map(str::to_owned)
                 .collect(),
-            next,
+            next_commands,
             exit,
-            has_unread_outsiders: assess_elected(&report.seen, &report.election)
+            has_unread_outsiders: assess_outside_for_elected(&report.snapshot, &report.election)
                 .caveat()
                 .is_some(),
         }
     }
 }
 
-/// After a dry run, the exit code does not depend on the election.
-fn exit(report: &GrastateReport) -> Exit {
-    let denied = || {
+/// The exit code of `galera grastate`. After a dry run, it does not depend on the election.
+fn report_exit_status(report: &GrastateReport) -> Exit {
+    let denials = || {
         report
             .helpers
             .iter()
@@ -189,17 +205,20 @@ fn exit(report: &GrastateReport) -> Exit {
                 _ => None,
             })
     };
-    match report.stopped {
+
+    match report.stop_reason {
         Some(HelpersNotCreated::DryRun) => Exit::Ok,
         Some(HelpersNotCreated::Declined) => Exit::Declined,
-        Some(HelpersNotCreated::Denied) if denied().any(|why| matches!(why, Why::Forbidden(_))) => {
+        Some(HelpersNotCreated::Denied)
+            if denials().any(|why| matches!(why, Why::Forbidden(_))) =>
+        {
             Exit::Forbidden
         }
-        _ => election::exit(&report.election.outcome),
+        _ => election::election_exit_code(&report.election.outcome),
     }
 }
 
-const fn stopped_word(stopped: HelpersNotCreated) -> &'static str {
+const fn not_created_reason_name(stopped: HelpersNotCreated) -> &'static str {
     match stopped {
         HelpersNotCreated::DryRun => "dryRun",
         HelpersNotCreated::Denied => "denied",
@@ -210,34 +229,35 @@ const fn stopped_word(stopped: HelpersNotCreated) -> &'static str {
 
 impl ElectionStatus {
     fn new(report: &GrastateReport) -> Self {
-        let names = |ordinals: &std::collections::BTreeSet<_>| {
+        let pod_names = |ordinals: &std::collections::BTreeSet<_>| {
             ordinals
                 .iter()
-                .map(|ordinal| report.seen.pod_name(*ordinal))
+                .map(|ordinal| report.snapshot.pod_name(*ordinal))
                 .collect()
         };
         let mut status = Self {
             result: "refused".to_owned(),
             pod: None,
-            tied: Vec::new(),
-            primary: Vec::new(),
-            message: words::outcome(report),
+            tied_pods: Vec::new(),
+            primary_members: Vec::new(),
+            message: messages::election_headline(report),
             reasons: Vec::new(),
         };
+
         match &report.election.outcome {
-            ElectionOutcome::NotNeeded { primary } => {
+            ElectionOutcome::NotNeeded { primary_members } => {
                 "notNeeded".clone_into(&mut status.result);
-                status.primary = names(primary);
+                status.primary_members = pod_names(primary_members);
             }
             ElectionOutcome::Elected { ordinal, tied } => {
                 "elected".clone_into(&mut status.result);
-                status.pod = Some(report.seen.pod_name(*ordinal));
-                status.tied = names(tied);
+                status.pod = Some(report.snapshot.pod_name(*ordinal));
+                status.tied_pods = pod_names(tied);
             }
             ElectionOutcome::Refused(reasons) => {
                 status.reasons = reasons
                     .iter()
-                    .map(|reason| words::reason(report, reason))
+                    .map(|reason| messages::reason_status(report, reason))
                     .collect();
             }
         }
@@ -247,72 +267,77 @@ impl ElectionStatus {
 
 impl OperatorChoiceStatus {
     fn new(report: &GrastateReport) -> Self {
-        let ordinal = match report.election.operator {
+        let ordinal = match report.election.operator_choice {
             OperatorChoice::Forced(ordinal)
-            | OperatorChoice::BySafe(ordinal)
+            | OperatorChoice::BySafeToBootstrap(ordinal)
             | OperatorChoice::BySeqno { ordinal, .. } => Some(ordinal),
             OperatorChoice::RecoversFirst(_) => None,
         };
-        let differs = match &report.election.outcome {
+
+        let differs_from_election = match &report.election.outcome {
             // Among equals, neither choice loses data.
             ElectionOutcome::Elected {
-                ordinal: ours,
+                ordinal: elected,
                 tied,
-            } => ordinal.is_some_and(|its| its != *ours && !tied.contains(&its)),
+            } => ordinal.is_some_and(|operators_choice| {
+                operators_choice != *elected && !tied.contains(&operators_choice)
+            }),
             ElectionOutcome::Refused(_) => ordinal.is_some(),
             ElectionOutcome::NotNeeded { .. } => false,
         };
+
         Self {
-            pod: ordinal.map(|ordinal| report.seen.pod_name(ordinal)),
-            differs,
-            message: words::operator(report),
+            pod: ordinal.map(|ordinal| report.snapshot.pod_name(ordinal)),
+            differs_from_election,
+            message: messages::describe_operator_choice(report),
         }
     }
 }
 
 impl HelperStatus {
-    fn new(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
+    fn converter(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
         |planned| {
             let PlannedHelper { helper, state } = planned;
-            let (state, denied) = match state {
+            let (state, denial) = match state {
                 HelperState::Planned => ("planned", None),
                 HelperState::Accepted => ("accepted", None),
                 HelperState::Denied(why) => ("denied", Some(why.into())),
                 HelperState::Used => ("used", None),
             };
-            let claim = |(name, writable): &(String, bool)| ClaimStatus {
+            let claim = |(name, is_writable): &(String, bool)| MountedClaimStatus {
                 name: name.clone(),
-                writable: *writable,
+                is_writable: *is_writable,
             };
+
             Self {
                 name: helper.name.clone(),
-                pod: report.seen.pod_name(helper.ordinal),
+                pod: report.snapshot.pod_name(helper.ordinal),
                 kind: helper.kind.name().to_owned(),
                 claims: helper.claims.iter().map(claim).collect(),
                 node: helper.node.clone(),
                 image: helper.image.clone(),
                 lifetime_seconds: helper.kind.lifetime().as_secs(),
                 state: state.to_owned(),
-                denied,
+                denial,
             }
         }
     }
 }
 
-/// What is about to be created, before the question.
-pub fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
-    screen::question(target, helpers, out);
+/// Writes which helper pods are about to be created, before the user is asked.
+pub fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut StyledText) {
+    screen::render_helper_plan(target, helpers, out);
 }
 
-impl Screen for GrastateScreen {
+impl CommandOutput for GrastateOutput {
     const KIND: &'static str = "Grastate";
 
-    fn screen(&self, wide: bool, out: &mut Styled) {
-        screen::screen(self, wide, out);
+    fn render(&self, wide: bool, out: &mut StyledText) {
+        screen::render_grastate(self, wide, out);
     }
 
-    /// The elected pod; nothing if there is none.
-    fn names(&self) -> Vec<String> {
+    /// The name of the elected pod, if any.
+    fn name_lines(&self) -> Vec<String> {
         self.election
             .pod
             .iter()
@@ -320,12 +345,11 @@ impl Screen for GrastateScreen {
             .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }
 
-/// A command of ours about the set.
-fn plugin(words: &[&str]) -> NextCommand {
+fn plugin_command(words: &[&str]) -> NextCommand {
     NextCommand::Plugin(words.iter().map(|word| (*word).to_owned()).collect())
 }

@@ -1,69 +1,88 @@
-//! The screen.
+//! The text output of `galera grastate`.
 
 use crate::decide::helper::{Helper, HelperKind};
 use crate::model::names::Target;
-use crate::output::style::Label;
-use crate::output::styled::{Column, Span, Styled};
+use crate::output::style::TextStyle;
+use crate::output::styled::{Column, Span, StyledText};
 
-use super::words::{self, short};
-use super::{GrastateMember, GrastateScreen, HelperStatus};
+use super::messages::{self, short_uuid};
+use super::{GrastateMember, GrastateOutput, HelperStatus};
 
-pub(super) fn screen(answer: &GrastateScreen, wide: bool, out: &mut Styled) {
-    let (word, label) = match answer.election.result.as_str() {
-        "elected" => ("Elected", Label::Good),
-        "notNeeded" => ("Not needed", Label::Good),
-        _ if answer.exit_code == crate::failure::Exit::Refused.code() => ("Refused", Label::Error),
-        _ => ("Unknown", Label::Warning),
+pub(super) fn render_grastate(output: &GrastateOutput, wide: bool, out: &mut StyledText) {
+    let (word, label) = match output.election.result.as_str() {
+        "elected" => ("Elected", TextStyle::Good),
+        "notNeeded" => ("Not needed", TextStyle::Good),
+        _ if output.exit_code == crate::failure::Exit::Refused.code() => {
+            ("Refused", TextStyle::Error)
+        }
+        _ => ("Unknown", TextStyle::Warning),
     };
-    out.hanging(
+    out.push_wrapped(
         vec![Span::new(label, word), Span::plain(": ")],
-        Label::Plain,
-        &answer.election.message,
+        TextStyle::Plain,
+        &output.election.message,
     );
-    let read = answer
+
+    let read_count = output
         .members
         .iter()
         .filter(|member| member.files.is_some())
         .count();
-    let at = answer.taken.strftime("%H:%M:%S UTC");
+    let at = output.checked_at.strftime("%H:%M:%S UTC");
     let line = format!(
-        "{}/{}: {read} of {} data directories read at {at}",
-        answer.namespace,
-        answer.name,
-        answer.members.len()
+        "{}/{}: {read_count} of {} data directories read at {at}",
+        output.namespace,
+        output.name,
+        output.members.len()
     );
-    out.hanging(Vec::new(), Label::Faint, &line);
-    if !answer.members.is_empty() {
+    out.push_wrapped(Vec::new(), TextStyle::Faint, &line);
+
+    if !output.members.is_empty() {
         out.end_line();
-        table(answer, wide, out);
+        render_member_table(output, wide, out);
     }
-    members(answer, out);
-    reasons(answer, out);
-    helpers(answer, out);
-    for command in &answer.next {
+    render_member_notes(output, out);
+    render_warnings(output, out);
+    render_helpers(output, out);
+
+    for command in &output.next_commands {
         out.end_line();
-        out.plain("→ ").line(Label::Command, command);
+        out.push_plain("→ ").push_line(TextStyle::Command, command);
     }
 }
 
-type Cell = fn(&GrastateMember) -> Span;
+type MemberCellFn = fn(&GrastateMember) -> Span;
 
-fn table(answer: &GrastateScreen, wide: bool, out: &mut Styled) {
-    let column = |head, yields, cell: Cell| Some((Column { head, yields }, cell));
+fn render_member_table(output: &GrastateOutput, wide: bool, out: &mut StyledText) {
+    let column = |header, drop_priority, cell: MemberCellFn| {
+        Some((
+            Column {
+                header,
+                drop_priority,
+            },
+            cell,
+        ))
+    };
     let columns = [
         column("POD", 0, |member| Span::plain(&member.name)),
         column("READ BY", 3, |member| {
-            file(member, |files| Some(files.read_by.clone()))
+            file_cell(member, |files| Some(files.read_by.clone()))
         }),
         column("UUID", 0, |member| {
-            file(member, |files| {
-                files.uuid.as_deref().map(|uuid| short(uuid).to_owned())
+            file_cell(member, |files| {
+                files
+                    .uuid
+                    .as_deref()
+                    .map(|uuid| short_uuid(uuid).to_owned())
             })
         })
         .filter(|_| !wide),
-        column("UUID", 0, |member| file(member, |files| files.uuid.clone())).filter(|_| wide),
+        column("UUID", 0, |member| {
+            file_cell(member, |files| files.uuid.clone())
+        })
+        .filter(|_| wide),
         column("SEQNO", 0, |member| {
-            file(member, |files| {
+            file_cell(member, |files| {
                 files
                     .seqno
                     .clone()
@@ -71,40 +90,41 @@ fn table(answer: &GrastateScreen, wide: bool, out: &mut Styled) {
             })
         }),
         column("SAFE", 0, |member| {
-            file(member, |files| {
+            file_cell(member, |files| {
                 files
                     .safe_to_bootstrap
                     .map(|safe| u8::from(safe).to_string())
             })
         }),
         column("VIEW", 1, |member| {
-            file(member, |files| {
+            file_cell(member, |files| {
                 Some(files.gvwstate.clone()).filter(|text| text != "absent")
             })
         }),
         column("MARKS", 2, |member| {
-            file(member, |files| {
-                Some(files.markers.join(",")).filter(|text| !text.is_empty())
+            file_cell(member, |files| {
+                Some(files.transfer_markers.join(",")).filter(|text| !text.is_empty())
             })
         }),
-        column("POSITION", 0, position),
-        column("TRUST", 0, trust),
+        column("POSITION", 0, position_cell),
+        column("TRUST", 0, trust_cell),
         column("DATADIR", 0, |member| {
-            file(member, |files| Some(files.datadir.clone()))
+            file_cell(member, |files| Some(files.datadir.clone()))
         })
         .filter(|_| wide),
         column("VERSION", 0, |member| {
-            file(member, |files| files.version.clone())
+            file_cell(member, |files| files.version.clone())
         })
         .filter(|_| wide),
     ];
-    let columns: Vec<(Column, Cell)> = columns.into_iter().flatten().collect();
-    let rows: Vec<Vec<Span>> = answer
+
+    let columns: Vec<(Column, MemberCellFn)> = columns.into_iter().flatten().collect();
+    let rows: Vec<Vec<Span>> = output
         .members
         .iter()
         .map(|member| columns.iter().map(|(_, cell)| cell(member)).collect())
         .collect();
-    out.table(
+    out.push_table(
         &columns
             .iter()
             .map(|(column, _)| *column)
@@ -113,133 +133,123 @@ fn table(answer: &GrastateScreen, wide: bool, out: &mut Styled) {
     );
 }
 
-/// `?`: not read; `-`: there is none.
-fn file(
+/// A table cell with a value from the member's files: `?` if they were not read, `-` if there is no
+/// such value.
+fn file_cell(
     member: &GrastateMember,
     value: impl FnOnce(&super::FilesStatus) -> Option<String>,
 ) -> Span {
     match &member.files {
-        None => Span::new(Label::Warning, "?"),
-        Some(files) => value(files).map_or_else(|| Span::new(Label::Faint, "-"), Span::plain),
+        None => Span::new(TextStyle::Warning, "?"),
+        Some(files) => value(files).map_or_else(|| Span::new(TextStyle::Faint, "-"), Span::plain),
     }
 }
 
-fn position(member: &GrastateMember) -> Span {
+fn position_cell(member: &GrastateMember) -> Span {
     match (&member.position, &member.position_unknown) {
         (Some(position), _) => Span::plain(&position.seqno),
-        (None, None) if member.files.is_some() => Span::new(Label::Faint, "-"),
-        _ => Span::new(Label::Warning, "?"),
+        (None, None) if member.files.is_some() => Span::new(TextStyle::Faint, "-"),
+        _ => Span::new(TextStyle::Warning, "?"),
     }
 }
 
-fn trust(member: &GrastateMember) -> Span {
+fn trust_cell(member: &GrastateMember) -> Span {
     match member.trust.as_str() {
-        "whole" if member.position.is_some() => Span::new(Label::Good, "whole"),
-        "whole" => Span::new(Label::Warning, "recover first"),
-        "never" => Span::new(Label::Error, "never"),
-        _ => Span::new(Label::Warning, "not read"),
+        "whole" if member.position.is_some() => Span::new(TextStyle::Good, "whole"),
+        "whole" => Span::new(TextStyle::Warning, "recover first"),
+        "never" => Span::new(TextStyle::Error, "never"),
+        _ => Span::new(TextStyle::Warning, "not read"),
     }
 }
 
-/// What a bootstrap from each member would mean, in a line or two.
-fn members(answer: &GrastateScreen, out: &mut Styled) {
-    if answer.election.result == "notNeeded" || answer.members.is_empty() {
+/// Writes a line or two for each member on what a bootstrap from it would mean.
+fn render_member_notes(output: &GrastateOutput, out: &mut StyledText) {
+    if output.election.result == "notNeeded" || output.members.is_empty() {
         return;
     }
+
     out.end_line();
-    for member in &answer.members {
-        let elected = answer.election.pod.as_ref() == Some(&member.name);
-        let sign = if elected {
-            Span::new(Label::Good, "* ")
+    for member in &output.members {
+        let is_elected = output.election.pod.as_ref() == Some(&member.name);
+        let sign = if is_elected {
+            Span::new(TextStyle::Good, "* ")
         } else {
             Span::plain("- ")
         };
-        let mut said: Vec<String> = Vec::new();
+
+        let mut clauses: Vec<String> = Vec::new();
         if let Some(position) = &member.position {
-            said.push(format!(
+            clauses.push(format!(
                 "at {} of {}, {}",
                 position.seqno,
-                short(&position.uuid),
-                words::source(&position.from)
+                short_uuid(&position.uuid),
+                messages::describe_position_source(&position.source)
             ));
         }
-        said.extend(member.position_unknown.clone());
-        said.extend(member.because.iter().cloned());
+        clauses.extend(member.position_unknown.clone());
+        clauses.extend(member.objections.iter().cloned());
         match (&member.losses[..], member.trust.as_str()) {
-            ([], "whole") if answer.has_unread_outsiders => {}
+            ([], "whole") if output.has_unread_outsiders => {}
             ([], "whole") if member.position.is_some() => {
-                said.push("a bootstrap from it loses no known data".to_owned());
+                clauses.push("a bootstrap from it loses no known data".to_owned());
             }
-            ([], "never") => said.push("it cannot be bootstrapped".to_owned()),
+            ([], "never") => clauses.push("it cannot be bootstrapped".to_owned()),
             ([], _) => {}
-            (losses, _) => said.push(format!(
+            (losses, _) => clauses.push(format!(
                 "a bootstrap from it loses {}",
                 losses.join(", and ")
             )),
         }
-        out.hanging(
+
+        out.push_wrapped(
             vec![sign, Span::plain(format!("{}: ", member.name))],
-            Label::Plain,
-            &said.join("; "),
+            TextStyle::Plain,
+            &clauses.join("; "),
         );
     }
 }
 
-fn reasons(answer: &GrastateScreen, out: &mut Styled) {
-    let lines: Vec<(Label, String)> = answer
-        .election
-        .reasons
-        .iter()
-        .skip(1)
-        .map(|reason| (Label::Warning, reason.message.clone()))
-        .chain(
-            answer
-                .not_recovered
-                .iter()
-                .map(|why| (Label::Warning, format!("not recovered: {why}"))),
-        )
-        .chain(
-            answer
-                .stopped_because
-                .iter()
-                .map(|why| (Label::Warning, why.clone())),
-        )
-        .chain(answer.operator.iter().map(|operator| {
-            let differs = if operator.differs {
-                "; this differs from the election above"
-            } else {
-                ""
-            };
-            (
-                if operator.differs {
-                    Label::Error
-                } else {
-                    Label::Plain
-                },
-                format!("{}{differs}", operator.message),
-            )
-        }))
-        .chain(
-            answer
-                .cautions
-                .iter()
-                .map(|caution| (Label::Plain, caution.clone())),
-        )
-        .collect();
+fn render_warnings(output: &GrastateOutput, out: &mut StyledText) {
+    let mut lines: Vec<(TextStyle, String)> = Vec::new();
+    for reason in output.election.reasons.iter().skip(1) {
+        lines.push((TextStyle::Warning, reason.message.clone()));
+    }
+    if let Some(why) = &output.not_recovered_reason {
+        lines.push((TextStyle::Warning, format!("not recovered: {why}")));
+    }
+    if let Some(why) = &output.not_created_message {
+        lines.push((TextStyle::Warning, why.clone()));
+    }
+    if let Some(operator) = &output.operator_choice {
+        let (label, remark) = if operator.differs_from_election {
+            (TextStyle::Error, "; this differs from the election above")
+        } else {
+            (TextStyle::Plain, "")
+        };
+        lines.push((label, format!("{}{remark}", operator.message)));
+    }
+    for caution in &output.cautions {
+        lines.push((TextStyle::Plain, caution.clone()));
+    }
+
     if !lines.is_empty() {
         out.end_line();
     }
     for (label, line) in lines {
-        out.hanging(vec![Span::new(label, "! ")], Label::Plain, &line);
+        out.push_wrapped(vec![Span::new(label, "! ")], TextStyle::Plain, &line);
     }
 }
 
-fn helpers(answer: &GrastateScreen, out: &mut Styled) {
-    // Why files were not read stands with their member.
-    let told = |helper: &HelperStatus| {
+fn render_helpers(output: &GrastateOutput, out: &mut StyledText) {
+    // Why files could not be read is shown with their member.
+    let is_reported_elsewhere = |helper: &HelperStatus| {
         helper.state == "used" || (helper.state == "denied" && helper.kind == "inspect")
     };
-    for helper in answer.helpers.iter().filter(|helper| !told(helper)) {
+    for helper in output
+        .helpers
+        .iter()
+        .filter(|helper| !is_reported_elsewhere(helper))
+    {
         let claims: Vec<String> = helper
             .claims
             .iter()
@@ -247,7 +257,7 @@ fn helpers(answer: &GrastateScreen, out: &mut Styled) {
                 format!(
                     "{} {}",
                     claim.name,
-                    if claim.writable {
+                    if claim.is_writable {
                         "writable"
                     } else {
                         "read-only"
@@ -256,7 +266,7 @@ fn helpers(answer: &GrastateScreen, out: &mut Styled) {
             })
             .collect();
         let denied = helper
-            .denied
+            .denial
             .as_ref()
             .map(|denied| format!(": {}", denied.message))
             .unwrap_or_default();
@@ -267,19 +277,24 @@ fn helpers(answer: &GrastateScreen, out: &mut Styled) {
             claims.join(", "),
             helper.state
         );
-        out.hanging(vec![Span::plain("  - ")], Label::Plain, &text);
+        out.push_wrapped(vec![Span::plain("  - ")], TextStyle::Plain, &text);
     }
-    if !answer.left.is_empty() {
+
+    if !output.leftover_jobs.is_empty() {
         let text = format!(
             "not removed yet: {}; Kubernetes ends and removes them",
-            answer.left.join(", ")
+            output.leftover_jobs.join(", ")
         );
-        out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, &text);
+        out.push_wrapped(
+            vec![Span::new(TextStyle::Warning, "! ")],
+            TextStyle::Plain,
+            &text,
+        );
     }
 }
 
-/// The plan, before the question.
-pub(super) fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
+/// Writes which helper pods are about to be created and what they do, before the user is asked.
+pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut StyledText) {
     let kind = helpers
         .first()
         .map_or(HelperKind::Inspect, |helper| helper.kind);
@@ -290,23 +305,25 @@ pub(super) fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
     };
     let purpose = match kind {
         HelperKind::Inspect => "to read files that no running container can read",
-        HelperKind::Recover => "to recover positions that the files do not contain",
-        HelperKind::Write => "to write a recovered position into grastate.dat",
-        HelperKind::Reset => "to remove the position from a data directory",
-        HelperKind::Trial => "to try a start",
-        HelperKind::Try => "to try an image",
-        HelperKind::Seed | HelperKind::Place => "to copy data to a volume",
-        HelperKind::Store => "to reach backups on a volume",
-        HelperKind::Drill => "to start a temporary server on a backup",
+        HelperKind::RecoverPosition => "to recover positions that the files do not contain",
+        HelperKind::WriteStateFile => "to write a recovered position into grastate.dat",
+        HelperKind::ResetPosition => "to remove the position from a data directory",
+        HelperKind::TrialStart => "to try a start",
+        HelperKind::CheckImage => "to try an image",
+        HelperKind::Seed | HelperKind::InstallCopy => "to copy data to a volume",
+        HelperKind::BackupStorage => "to reach backups on a volume",
+        HelperKind::TemporaryServer => "to start a temporary server on a backup",
     };
-    out.hanging(
+
+    out.push_wrapped(
         Vec::new(),
-        Label::Heading,
+        TextStyle::Heading,
         &format!(
             "{pods} required in namespace {} {purpose}:",
             target.namespace
         ),
     );
+
     for helper in helpers {
         let claims: Vec<String> = helper
             .claims
@@ -323,32 +340,37 @@ pub(super) fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
             .as_ref()
             .map(|node| format!(", on node {node}"))
             .unwrap_or_default();
-        out.hanging(
+        out.push_wrapped(
             vec![Span::plain(format!("  {}  ", helper.name))],
-            Label::Plain,
+            TextStyle::Plain,
             &format!("volumes {}{node}", claims.join(", ")),
         );
     }
-    let facts = match kind {
+
+    let effects = match kind {
         HelperKind::Inspect => {
             "They only read: every volume is mounted read-only, and no server is started"
         }
-        HelperKind::Recover => {
+        HelperKind::RecoverPosition => {
             "They write: `mariadbd --wsrep-recover` does InnoDB's crash recovery in each data directory, as every start would. \
              No server may run on these volumes meanwhile: do not change the StatefulSet"
         }
-        HelperKind::Trial => "It mounts no data",
-        HelperKind::Try => "It mounts no volume, and only prints the version of the server",
-        HelperKind::Seed | HelperKind::Place => {
+        HelperKind::TrialStart => "It mounts no data",
+        HelperKind::CheckImage => "It mounts no volume, and only prints the version of the server",
+        HelperKind::Seed | HelperKind::InstallCopy => {
             "It writes to the volume of the new copy, and nowhere else"
         }
-        HelperKind::Store | HelperKind::Drill => "It mounts no volume of a member",
-        HelperKind::Write | HelperKind::Reset => "They write: `grastate.dat`, and nothing else",
+        HelperKind::BackupStorage | HelperKind::TemporaryServer => {
+            "It mounts no volume of a member"
+        }
+        HelperKind::WriteStateFile | HelperKind::ResetPosition => {
+            "They write: `grastate.dat`, and nothing else"
+        }
     };
     let text = format!(
-        "{facts}. No Service selects them, they have no token, and they are removed afterwards. If this command dies, Kubernetes ends and \
+        "{effects}. No Service selects them, they have no token, and they are removed afterwards. If this command dies, Kubernetes ends and \
          removes them within {} s.",
         kind.lifetime().as_secs() + 60
     );
-    out.hanging(Vec::new(), Label::Plain, &text);
+    out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
 }

@@ -1,16 +1,16 @@
-//! The journal of a cluster, and those of a namespace.
+//! The output of `operation show` and `operation list`.
 
 use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::journal::{self, Outcome};
+use crate::decide::operation::lifecycle::journal::{self, Outcome};
 use crate::failure::Exit;
 use crate::model::names::Target;
-use crate::output::Screen;
-use crate::output::command_line::OwnFlags;
-use crate::output::style::Label;
-use crate::output::styled::{Column, Span, Styled};
+use crate::output::CommandOutput;
+use crate::output::command_line::InheritedFlags;
+use crate::output::style::TextStyle;
+use crate::output::styled::{Column, Span, StyledText};
 
 /// The unfinished operation of a cluster, and earlier ones.
 #[derive(Clone, Debug, Serialize)]
@@ -23,12 +23,13 @@ pub struct JournalStatus {
     pub name: String,
     /// The unfinished operation, if there is one.
     pub current: Option<CurrentOperation>,
-    /// How `stop` stopped the cluster. `null`: it did not.
+    /// How `stop` stopped the cluster. `null` if it was not stopped that way.
     pub stopped: Option<StoppedStatus>,
     /// The last ten operations, the newest first.
-    pub history: Vec<PastStatus>,
-    /// How to continue.
-    pub next: Vec<String>,
+    pub history: Vec<PastOperationStatus>,
+    /// The commands that resume or abort the unfinished operation.
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -38,12 +39,16 @@ pub struct JournalStatus {
 pub struct CurrentOperation {
     /// The command, for example `stop`.
     pub operation: String,
-    pub aborting: bool,
-    /// The client that carries it out. `null`: none, so any client can resume it.
+    #[serde(rename = "aborting")]
+    pub is_aborting: bool,
+    /// The client that carries out the operation. `null` if there is none, so that any client can
+    /// resume it.
     pub holder: Option<String>,
-    pub started: Timestamp,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
     /// The last heartbeat of the client, by its own clock.
-    pub renewed: Timestamp,
+    #[serde(rename = "renewed")]
+    pub renewed_at: Timestamp,
     pub steps: Vec<StepStatus>,
     pub can_abort: bool,
 }
@@ -53,20 +58,25 @@ pub struct CurrentOperation {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StepStatus {
     pub id: String,
-    /// `done`, `begun` (`operation resume` checks whether it was completed) or `open`.
+    /// The state of the step: `done`, `begun` (`operation resume` checks whether it was completed)
+    /// or `open` (not started).
     pub state: String,
-    pub does: String,
+    #[serde(rename = "does")]
+    pub description: String,
 }
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StoppedStatus {
-    pub at: Timestamp,
-    pub by: String,
+    #[serde(rename = "at")]
+    pub stopped_at: Timestamp,
+    #[serde(rename = "by")]
+    pub stopped_by: String,
     /// The pod that stopped last. It is bootstrapped first.
-    pub last: String,
-    /// The content of its `grastate.dat`.
+    #[serde(rename = "last")]
+    pub last_pod: String,
+    /// The position in the `grastate.dat` of the pod that stopped last.
     pub position: Option<String>,
     pub replicas: u32,
 }
@@ -74,59 +84,67 @@ pub struct StoppedStatus {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct PastStatus {
+#[cfg_attr(test, schemars(rename = "PastStatus"))]
+pub struct PastOperationStatus {
     pub operation: String,
-    pub by: String,
-    pub started: Timestamp,
-    pub ended: Timestamp,
+    #[serde(rename = "by")]
+    pub run_by: String,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    #[serde(rename = "ended")]
+    pub ended_at: Timestamp,
     pub outcome: Outcome,
-    /// It was given up before it was finished (`operation abort --give-up`).
-    pub given_up: bool,
-    pub steps: u32,
+    /// Whether the operation was given up before it was finished (`operation abort --give-up`).
+    #[serde(rename = "givenUp")]
+    pub is_given_up: bool,
+    #[serde(rename = "steps")]
+    pub step_count: u32,
 }
 
 impl JournalStatus {
     #[must_use]
-    pub fn new(target: &Target, journal: &journal::Journal, flags: &OwnFlags) -> Self {
-        let current = journal.current.as_ref().map(current);
-        let line = |verb: &[&str]| {
+    pub fn new(target: &Target, journal: &journal::Journal, flags: &InheritedFlags) -> Self {
+        let current = journal.current.as_ref().map(current_operation_status);
+        let operation_command = |verb: &[&str]| {
             let words = ["operation", verb[0], &target.name]
                 .into_iter()
                 .chain(verb[1..].iter().copied());
-            flags.line(
+            flags.format_command(
                 &NextCommand::Plugin(words.map(str::to_owned).collect()),
                 &target.namespace,
             )
         };
-        let next = current.as_ref().map_or_else(Vec::new, |current| {
-            let abort: &[&str] = if current.can_abort && !current.aborting {
+
+        let next_commands = current.as_ref().map_or_else(Vec::new, |current| {
+            let abort: &[&str] = if current.can_abort && !current.is_aborting {
                 &["abort"]
             } else {
                 &["abort", "--give-up"]
             };
-            vec![line(&["resume"]), line(abort)]
+            vec![operation_command(&["resume"]), operation_command(abort)]
         });
+
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
             current,
-            stopped: journal.stopped.as_ref().map(|stopped| StoppedStatus {
-                at: stopped.at,
-                by: stopped.by.clone(),
-                last: stopped.last.pod(&target.name),
+            stopped: journal.stop_record.as_ref().map(|stopped| StoppedStatus {
+                stopped_at: stopped.stopped_at,
+                stopped_by: stopped.stopped_by.clone(),
+                last_pod: stopped.last_stopped.pod_name(&target.name),
                 position: stopped
-                    .positions
-                    .get(&stopped.last)
-                    .map(|closed| closed.told()),
-                replicas: stopped.range.replicas,
+                    .grastates
+                    .get(&stopped.last_stopped)
+                    .map(|closed| closed.describe()),
+                replicas: stopped.original_range.replicas,
             }),
-            history: journal.history.iter().map(past).collect(),
-            next,
+            history: journal.history.iter().map(past_operation_status).collect(),
+            next_commands,
         }
     }
 
-    fn operation(&self, current: &CurrentOperation, out: &mut Styled) {
-        let verb = if current.aborting {
+    fn render_unfinished(&self, current: &CurrentOperation, out: &mut StyledText) {
+        let verb = if current.is_aborting {
             format!("{}, being reverted", current.operation)
         } else {
             current.operation.clone()
@@ -136,77 +154,85 @@ impl JournalStatus {
             |who| {
                 format!(
                     "carried out by {who}, last heartbeat {:.0}",
-                    current.renewed
+                    current.renewed_at
                 )
             },
         );
-        out.line(Label::Warning, format!("unfinished: {verb}"));
-        out.hanging(
+
+        out.push_line(TextStyle::Warning, format!("unfinished: {verb}"));
+        out.push_wrapped(
             vec![Span::plain("  ")],
-            Label::Plain,
-            &format!("started {:.0}; {holder}", current.started),
+            TextStyle::Plain,
+            &format!("started {:.0}; {holder}", current.started_at),
         );
+
         for step in &current.steps {
             let label = if step.state == "open" {
-                Label::Faint
+                TextStyle::Faint
             } else {
-                Label::Plain
+                TextStyle::Plain
             };
-            out.hanging(
+            out.push_wrapped(
                 vec![Span::new(label, format!("  {:<6} ", step.state))],
                 label,
-                &step.does,
+                &step.description,
             );
         }
-        for next in &self.next {
-            out.plain("  → ").line(Label::Command, next.as_str());
+        for command in &self.next_commands {
+            out.push_plain("  → ")
+                .push_line(TextStyle::Command, command.as_str());
         }
     }
 }
 
-fn current(operation: &journal::Operation) -> CurrentOperation {
-    let begun = operation.begun.iter().map(|step| StepStatus {
+fn current_operation_status(operation: &journal::Operation) -> CurrentOperation {
+    let started_steps = operation.started_steps.iter().map(|step| StepStatus {
         id: step.id.clone(),
-        state: if step.done { "done" } else { "begun" }.to_owned(),
-        does: operation.describe_step(&step.id).to_owned(),
+        state: if step.is_done { "done" } else { "begun" }.to_owned(),
+        description: operation.describe_step(&step.id).to_owned(),
     });
-    let is_begun = |id: &str| operation.begun.iter().any(|step| step.id == id);
-    let open = operation
-        .plan
+
+    let is_begun = |id: &str| operation.started_steps.iter().any(|step| step.id == id);
+    let remaining_steps = operation
+        .confirmed_plan
         .steps
         .iter()
-        .filter(|step| !operation.aborting && !is_begun(&step.id));
-    let open = open.map(|step| StepStatus {
+        .filter(|step| !operation.is_aborting && !is_begun(&step.id));
+    let remaining_steps = remaining_steps.map(|step| StepStatus {
         id: step.id.clone(),
         state: "open".to_owned(),
-        does: step.say.clone(),
+        description: step.description.clone(),
     });
+
     CurrentOperation {
-        operation: operation.goal.verb().to_owned(),
-        aborting: operation.aborting,
-        holder: operation.holder.as_ref().map(|holder| holder.who.clone()),
-        started: operation.started,
-        renewed: operation.renewed,
-        steps: begun.chain(open).collect(),
+        operation: operation.goal.command_name().to_owned(),
+        is_aborting: operation.is_aborting,
+        holder: operation
+            .holder
+            .as_ref()
+            .map(|holder| holder.user_at_host.clone()),
+        started_at: operation.started_at,
+        renewed_at: operation.renewed_at,
+        steps: started_steps.chain(remaining_steps).collect(),
         can_abort: operation.can_abort(),
     }
 }
 
-fn past(past: &journal::Past) -> PastStatus {
-    PastStatus {
-        operation: past.goal.verb().to_owned(),
-        by: past.by.clone(),
-        started: past.started,
-        ended: past.ended,
+fn past_operation_status(past: &journal::FinishedOperation) -> PastOperationStatus {
+    PastOperationStatus {
+        operation: past.goal.command_name().to_owned(),
+        run_by: past.ended_by.clone(),
+        started_at: past.started_at,
+        ended_at: past.ended_at,
         outcome: past.outcome,
-        given_up: past.given_up,
-        steps: past.steps,
+        is_given_up: past.was_given_up,
+        step_count: past.step_count,
     }
 }
 
-const fn outcome(past: &PastStatus) -> &'static str {
+const fn describe_outcome(past: &PastOperationStatus) -> &'static str {
     match past.outcome {
-        _ if past.given_up => "given up",
+        _ if past.is_given_up => "given up",
         Outcome::Done => "done",
         Outcome::Aborted => "reverted",
         Outcome::Orphaned => "its StatefulSet was deleted",
@@ -215,49 +241,53 @@ const fn outcome(past: &PastStatus) -> &'static str {
     }
 }
 
-impl Screen for JournalStatus {
+impl CommandOutput for JournalStatus {
     const KIND: &'static str = "Journal";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         match &self.current {
-            Some(current) => self.operation(current, out),
-            None => out.line(
-                Label::Plain,
+            Some(current) => self.render_unfinished(current, out),
+            None => out.push_line(
+                TextStyle::Plain,
                 format!("{}: no operation is unfinished", self.name),
             ),
         }
+
         if let Some(stopped) = &self.stopped {
             let position = stopped.position.as_deref().unwrap_or("not read");
             let text = format!(
                 "stopped {:.0} by {}; {} stopped last: {position}",
-                stopped.at, stopped.by, stopped.last
+                stopped.stopped_at, stopped.stopped_by, stopped.last_pod
             );
-            out.hanging(Vec::new(), Label::Plain, &text);
+            out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
         }
+
         if !self.history.is_empty() {
-            let columns = ["ENDED", "OPERATION", "OUTCOME", "STEPS", "BY"]
-                .map(|head| Column { head, yields: 0 });
-            let row = |past: &PastStatus| {
-                let steps = past.steps.to_string();
+            let columns = ["ENDED", "OPERATION", "OUTCOME", "STEPS", "BY"].map(|header| Column {
+                header,
+                drop_priority: 0,
+            });
+            let row = |past: &PastOperationStatus| {
+                let steps = past.step_count.to_string();
                 [
-                    &format!("{:.0}", past.ended),
+                    &format!("{:.0}", past.ended_at),
                     &past.operation,
-                    outcome(past),
+                    describe_outcome(past),
                     &steps,
-                    &past.by,
+                    &past.run_by,
                 ]
                 .map(Span::plain)
                 .to_vec()
             };
-            out.table(&columns, &self.history.iter().map(row).collect::<Vec<_>>());
+            out.push_table(&columns, &self.history.iter().map(row).collect::<Vec<_>>());
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![format!("statefulset/{}", self.name)]
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }
@@ -270,18 +300,22 @@ pub struct JournalList {
     pub items: Vec<JournalStatus>,
 }
 
-impl Screen for JournalList {
+impl CommandOutput for JournalList {
     const KIND: &'static str = "JournalList";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         if self.items.is_empty() {
-            out.line(
-                Label::Plain,
+            out.push_line(
+                TextStyle::Plain,
                 "No operation has been started in this namespace.",
             );
             return;
         }
-        let columns = ["NAME", "OPERATION", "STATE", "BY"].map(|head| Column { head, yields: 0 });
+
+        let columns = ["NAME", "OPERATION", "STATE", "BY"].map(|header| Column {
+            header,
+            drop_priority: 0,
+        });
         let row = |journal: &JournalStatus| {
             let (operation, state, by) = match (&journal.current, journal.history.first()) {
                 (Some(current), _) => {
@@ -299,8 +333,8 @@ impl Screen for JournalList {
                 }
                 (None, Some(past)) => (
                     past.operation.as_str(),
-                    outcome(past).to_owned(),
-                    past.by.clone(),
+                    describe_outcome(past).to_owned(),
+                    past.run_by.clone(),
                 ),
                 (None, None) => ("–", "–".to_owned(), "–".to_owned()),
             };
@@ -308,14 +342,17 @@ impl Screen for JournalList {
                 .map(Span::plain)
                 .to_vec()
         };
-        out.table(&columns, &self.items.iter().map(row).collect::<Vec<_>>());
+        out.push_table(&columns, &self.items.iter().map(row).collect::<Vec<_>>());
     }
 
-    fn names(&self) -> Vec<String> {
-        self.items.iter().flat_map(JournalStatus::names).collect()
+    fn name_lines(&self) -> Vec<String> {
+        self.items
+            .iter()
+            .flat_map(JournalStatus::name_lines)
+            .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

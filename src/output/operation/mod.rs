@@ -1,8 +1,8 @@
-//! Screens of operations: the plan, the result, a refusal, the journal.
+//! The output of operations: the plan, the result, a refusal and the journal.
 
 mod journal;
+mod messages;
 mod refusal;
-mod told;
 
 #[cfg(test)]
 mod tests;
@@ -10,41 +10,43 @@ mod tests;
 use serde::Serialize;
 
 use crate::carry_out::operation::OperationEvent;
-use crate::decide::operation::goal::Goal;
-use crate::decide::operation::plan::{Plan, Scorecard, Step};
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::{Plan, ServerScorecard, Step};
 use crate::failure::Exit;
 use crate::model::names::Target;
 
-use super::Screen;
-use super::style::Label;
-use super::styled::{Span, Styled};
+use super::CommandOutput;
+use super::style::TextStyle;
+use super::styled::{Span, StyledText};
 
 pub use journal::{JournalList, JournalStatus};
-pub use refusal::Refused;
-pub use told::{OperationMessages, OperationOutput};
+pub use messages::{OperationMessages, OperationOutput};
+pub use refusal::RefusalOutput;
 
 /// The plan of a command with `--dry-run`.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Planned {
+#[cfg_attr(test, schemars(rename = "Planned"))]
+pub struct PlanOutput {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
     /// The command, for example `stop`.
     pub operation: String,
-    /// The pod, of a command about one pod.
+    /// The pod, if the command is about one pod.
     pub pod: Option<String>,
-    /// Of a switchover or failover: what was checked on each server.
+    /// For a switchover or failover: what was checked on each server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub servers: Vec<CheckedServer>,
     pub steps: Vec<PlannedStep>,
-    /// What could be lost. Empty: nothing.
+    /// The data that could be lost. Empty if there is none.
     pub losses: Vec<String>,
     pub notes: Vec<String>,
     /// Whether the API server checked the plan.
-    pub validated: bool,
-    /// Another one than 0: the API server would not accept a step.
+    #[serde(rename = "validated")]
+    pub is_validated: bool,
+    /// The exit code. Not 0 if the API server would reject a step.
     #[serde(skip)]
     pub exit: Exit,
 }
@@ -54,18 +56,22 @@ pub struct Planned {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedStep {
     pub id: String,
-    pub does: String,
-    /// Irreversible: after this step the operation cannot be aborted.
-    pub no_return: bool,
-    /// With `--dry-run=server`: `accepted`, or why not. `null`: the API server was not asked.
-    pub server: Option<String>,
+    #[serde(rename = "does")]
+    pub description: String,
+    /// Whether the step is irreversible: after it, the operation cannot be aborted.
+    #[serde(rename = "noReturn")]
+    pub is_irreversible: bool,
+    /// With `--dry-run=server`: `accepted`, or why the API server would reject the step. `null` if
+    /// it was not asked.
+    #[serde(rename = "server")]
+    pub server_response: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CheckedServer {
     pub pod: String,
-    /// `old primary`, `new primary` or `replica`.
+    /// The role of the server in the operation: `old primary`, `new primary` or `replica`.
     pub role: &'static str,
     pub checks: Vec<ServerCheck>,
 }
@@ -74,12 +80,12 @@ pub struct CheckedServer {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServerCheck {
     pub name: &'static str,
-    /// For people; `status` has the values for scripts.
+    /// The result of the check, for display. `status` has the values for scripts.
     pub result: String,
 }
 
-impl From<&Scorecard> for CheckedServer {
-    fn from(card: &Scorecard) -> Self {
+impl From<&ServerScorecard> for CheckedServer {
+    fn from(card: &ServerScorecard) -> Self {
         let checks = card
             .checks
             .iter()
@@ -88,6 +94,7 @@ impl From<&Scorecard> for CheckedServer {
                 result: result.clone(),
             })
             .collect();
+
         Self {
             pod: card.pod.clone(),
             role: card.role,
@@ -96,98 +103,112 @@ impl From<&Scorecard> for CheckedServer {
     }
 }
 
-impl Planned {
-    /// `answers`: the response of the API server to each step, if it was queried.
+impl PlanOutput {
+    /// Builds the output of a plan. `responses` has the API server's response to each step, if it
+    /// was queried.
     #[must_use]
     pub fn new(
         target: &Target,
         goal: Goal,
         plan: &Plan,
-        answers: Option<&[Option<String>]>,
+        responses: Option<&[Option<String>]>,
     ) -> Self {
         let step = |(number, step): (usize, &Step)| PlannedStep {
             id: step.id.clone(),
-            does: step.say.clone(),
-            no_return: step.no_return,
-            server: answers.and_then(|answers| answers.get(number).cloned().flatten()),
+            description: step.description.clone(),
+            is_irreversible: step.is_irreversible,
+            server_response: responses
+                .and_then(|responses| responses.get(number).cloned().flatten()),
         };
+
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            operation: goal.verb().to_owned(),
+            operation: goal.command_name().to_owned(),
             pod: None,
             servers: plan.scorecards.iter().map(CheckedServer::from).collect(),
             steps: plan.steps.iter().enumerate().map(step).collect(),
             losses: plan.losses.iter().map(|loss| loss.0.clone()).collect(),
             notes: plan.notes.clone(),
-            validated: answers.is_some(),
+            is_validated: responses.is_some(),
             exit: Exit::Ok,
         }
     }
 
-    /// What is shown before the question, too.
-    pub fn steps(&self, out: &mut Styled) {
+    /// Writes the checks, steps, losses and notes of the plan. They are also shown before the user
+    /// is asked to confirm.
+    pub fn render_steps(&self, out: &mut StyledText) {
         for server in &self.servers {
-            out.line(Label::Heading, format!("{}, {}", server.pod, server.role));
+            out.push_line(
+                TextStyle::Heading,
+                format!("{}, {}", server.pod, server.role),
+            );
             for check in &server.checks {
-                out.hanging(
-                    vec![Span::new(Label::Faint, format!("  {:<14}", check.name))],
-                    Label::Plain,
+                out.push_wrapped(
+                    vec![Span::new(TextStyle::Faint, format!("  {:<14}", check.name))],
+                    TextStyle::Plain,
                     &check.result,
                 );
             }
-            out.line(Label::Plain, "");
+            out.push_line(TextStyle::Plain, "");
         }
-        out.line(
-            Label::Heading,
+
+        out.push_line(
+            TextStyle::Heading,
             format!(
                 "{} {}",
                 self.operation,
                 self.pod.as_ref().unwrap_or(&self.name)
             ),
         );
+
         let width = self.steps.len().to_string().len();
         for (number, step) in self.steps.iter().enumerate() {
-            let first = Span::plain(format!("  {:>width$}  ", number + 1));
-            out.hanging(vec![first], Label::Plain, &step.does);
+            let prefix = Span::plain(format!("  {:>width$}  ", number + 1));
+            out.push_wrapped(vec![prefix], TextStyle::Plain, &step.description);
             let indent = " ".repeat(width + 4);
-            if step.no_return {
-                out.hanging(
+            if step.is_irreversible {
+                out.push_wrapped(
                     vec![Span::plain(indent.clone())],
-                    Label::Warning,
+                    TextStyle::Warning,
                     "irreversible: cannot be undone after this step",
                 );
             }
-            if let Some(server) = &step.server {
-                out.hanging(
+            if let Some(server) = &step.server_response {
+                out.push_wrapped(
                     vec![Span::plain(indent)],
-                    Label::Faint,
+                    TextStyle::Faint,
                     &format!("API server: {server}"),
                 );
             }
         }
+
         for loss in &self.losses {
-            out.hanging(vec![Span::new(Label::Error, "lost: ")], Label::Error, loss);
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Error, "lost: ")],
+                TextStyle::Error,
+                loss,
+            );
         }
         for note in &self.notes {
-            out.hanging(Vec::new(), Label::Plain, note);
+            out.push_wrapped(Vec::new(), TextStyle::Plain, note);
         }
     }
 }
 
-impl Screen for Planned {
+impl CommandOutput for PlanOutput {
     const KIND: &'static str = "Plan";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        self.steps(out);
-        out.line(Label::Faint, "Nothing was changed.");
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        self.render_steps(out);
+        out.push_line(TextStyle::Faint, "Nothing was changed.");
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         self.steps.iter().map(|step| step.id.clone()).collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }
@@ -196,27 +217,32 @@ impl Screen for Planned {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Ended {
+#[cfg_attr(test, schemars(rename = "Ended"))]
+pub struct OperationReport {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
     /// The command, for example `stop`.
     pub operation: String,
-    /// `done`, `nothingToDo`, `wouldWait`, `aborted`, `declined`, `notConfirmed`, `interrupted`, `timedOut`, `failed`, `asked`, `onHold`, `givenUp`, `wouldGiveUp`.
+    /// How the operation ended: `done`, `nothingToDo`, `wouldWait`, `aborted`, `declined`,
+    /// `notConfirmed`, `interrupted`, `timedOut`, `failed`, `asked`, `onHold`, `givenUp` or
+    /// `wouldGiveUp`.
     pub outcome: String,
     pub message: String,
-    /// The steps that have begun, in their order.
-    pub begun: Vec<String>,
-    /// Remarks.
+    /// The ids of the steps that were started, in order.
+    #[serde(rename = "begun")]
+    pub started_steps: Vec<String>,
+    /// Remarks on the result.
     pub notes: Vec<String>,
-    /// What to run next.
-    pub next: Vec<String>,
+    /// The commands to run next.
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
     pub exit_code: u8,
     #[serde(skip)]
     pub exit: Exit,
 }
 
-impl Ended {
+impl OperationReport {
     #[must_use]
     pub fn new(
         target: &Target,
@@ -231,55 +257,60 @@ impl Ended {
             operation: operation.to_owned(),
             outcome: outcome.to_owned(),
             message: message.into(),
-            begun: Vec::new(),
+            started_steps: Vec::new(),
             notes: Vec::new(),
-            next: Vec::new(),
+            next_commands: Vec::new(),
             exit_code: exit.code(),
             exit,
         }
     }
 
     #[must_use]
-    pub fn next(mut self, line: String) -> Self {
-        self.next.push(line);
+    pub fn with_next_command(mut self, line: String) -> Self {
+        self.next_commands.push(line);
         self
     }
 
     #[must_use]
-    pub fn note(mut self, note: String) -> Self {
+    pub fn with_note(mut self, note: String) -> Self {
         self.notes.push(note);
         self
     }
 
     #[must_use]
-    pub fn begun(self, begun: Vec<String>) -> Self {
-        Self { begun, ..self }
+    pub fn with_started_steps(self, started_steps: Vec<String>) -> Self {
+        Self {
+            started_steps,
+            ..self
+        }
     }
 }
 
-impl Screen for Ended {
+impl CommandOutput for OperationReport {
     const KIND: &'static str = "Operation";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         let label = match self.exit {
-            Exit::Ok => Label::Good,
-            Exit::Failed => Label::Error,
-            _ => Label::Warning,
+            Exit::Ok => TextStyle::Good,
+            Exit::Failed => TextStyle::Error,
+            _ => TextStyle::Warning,
         };
-        out.hanging(Vec::new(), label, &self.message);
+
+        out.push_wrapped(Vec::new(), label, &self.message);
         for note in &self.notes {
-            out.hanging(Vec::new(), Label::Warning, note);
+            out.push_wrapped(Vec::new(), TextStyle::Warning, note);
         }
-        for next in &self.next {
-            out.plain("  → ").line(Label::Command, next.as_str());
+        for command in &self.next_commands {
+            out.push_plain("  → ")
+                .push_line(TextStyle::Command, command.as_str());
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![format!("statefulset/{}", self.name)]
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }
@@ -288,8 +319,10 @@ impl Screen for Ended {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Progress {
-    /// `begins`, `waits`, `again`, `willStop`.
+#[cfg_attr(test, schemars(rename = "Progress"))]
+pub struct ProgressEvent {
+    /// What happened: `begins` (a step), `waits`, `again` (the cluster is checked again) or
+    /// `willStop`.
     pub event: String,
     pub step: Option<String>,
     pub number: Option<usize>,
@@ -297,7 +330,7 @@ pub struct Progress {
     pub message: String,
 }
 
-impl Progress {
+impl ProgressEvent {
     #[must_use]
     pub fn new(event: &OperationEvent<'_>) -> Self {
         let plain = |event: &str, message: &str| Self {
@@ -307,8 +340,9 @@ impl Progress {
             total: None,
             message: message.to_owned(),
         };
+
         match event {
-            OperationEvent::Begins {
+            OperationEvent::StepStarted {
                 number,
                 total,
                 step,
@@ -316,57 +350,62 @@ impl Progress {
                 step: Some(step.id.clone()),
                 number: Some(*number),
                 total: Some(*total),
-                ..plain("begins", &step.say)
+                ..plain("begins", &step.description)
             },
-            OperationEvent::Waits { why } => plain("waits", why),
-            OperationEvent::Again { why } => plain("again", why),
-            OperationEvent::WillStop => plain(
+            OperationEvent::Waiting { why } => plain("waits", why),
+            OperationEvent::Retrying { why } => plain("again", why),
+            OperationEvent::StopRequested => plain(
                 "willStop",
                 "stopping after this step; press Ctrl-C again to exit at once",
             ),
         }
     }
 
-    /// For users, on stderr.
-    pub fn tell(&self, out: &mut Styled) {
-        let (first, label, text) = self.parts();
-        out.hanging(vec![first], label, &text);
+    /// Writes the event for users, as it is shown on stderr.
+    pub fn render_for_terminal(&self, out: &mut StyledText) {
+        let (prefix, label, text) = self.display_parts();
+        out.push_wrapped(vec![prefix], label, &text);
     }
 
-    /// The same for a log.
+    /// The event as one line for a log.
     #[must_use]
-    pub fn line(&self) -> String {
-        let (first, _, text) = self.parts();
-        format!("{}{text}", first.text)
+    pub fn log_line(&self) -> String {
+        let (prefix, _, text) = self.display_parts();
+        format!("{}{text}", prefix.text)
     }
 
-    fn parts(&self) -> (Span, Label, String) {
-        let (indent, message) = (Span::plain("      "), self.message.clone());
+    fn display_parts(&self) -> (Span, TextStyle, String) {
+        let indent = Span::plain("      ");
+        let message = self.message.clone();
         match (self.number.zip(self.total), self.event.as_str()) {
             (Some((number, total)), _) => (
-                Span::new(Label::Heading, format!("[{number}/{total}] ")),
-                Label::Plain,
+                Span::new(TextStyle::Heading, format!("[{number}/{total}] ")),
+                TextStyle::Plain,
                 message,
             ),
-            (None, "waits") => (indent, Label::Faint, format!("waiting: {message}")),
-            (None, "again") => (indent, Label::Warning, format!("checking again: {message}")),
-            (None, _) => (Span::plain(""), Label::Warning, message),
+            (None, "waits") => (indent, TextStyle::Faint, format!("waiting: {message}")),
+            (None, "again") => (
+                indent,
+                TextStyle::Warning,
+                format!("checking again: {message}"),
+            ),
+            (None, _) => (Span::plain(""), TextStyle::Warning, message),
         }
     }
 }
 
-impl Screen for Progress {
+impl CommandOutput for ProgressEvent {
     const KIND: &'static str = "Progress";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        self.tell(out);
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        self.render_for_terminal(out);
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         Vec::new()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Ok
     }
 }

@@ -5,84 +5,94 @@ use serde::Serialize;
 use crate::decide::operation::plan::Refusal;
 use crate::failure::Exit;
 use crate::model::names::Target;
-use crate::output::Screen;
-use crate::output::command_line::OwnFlags;
-use crate::output::style::Label;
-use crate::output::styled::{Span, Styled};
+use crate::output::CommandOutput;
+use crate::output::command_line::InheritedFlags;
+use crate::output::style::TextStyle;
+use crate::output::styled::{Span, StyledText};
 
 /// A refusal by a safety check.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Refused {
+#[cfg_attr(test, schemars(rename = "Refused"))]
+pub struct RefusalOutput {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
     pub code: String,
     pub title: String,
-    /// One sentence about this cluster.
+    /// Why the command refuses, as one sentence about this cluster.
     pub message: String,
-    /// `source: value`.
+    /// The facts behind the refusal, each as `source: value`.
     pub evidence: Vec<String>,
     /// Commands to run first, or instead.
-    pub next: Vec<String>,
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
     /// Whether steps had been carried out before. Then the operation is unfinished.
-    pub unfinished: bool,
+    #[serde(rename = "unfinished")]
+    pub is_unfinished: bool,
     pub exit_code: u8,
 }
 
-impl Refused {
+impl RefusalOutput {
     #[must_use]
-    pub fn new(target: &Target, refusal: &Refusal, unfinished: bool, flags: &OwnFlags) -> Self {
+    pub fn new(
+        target: &Target,
+        refusal: &Refusal,
+        is_unfinished: bool,
+        flags: &InheritedFlags,
+    ) -> Self {
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
             code: refusal.rule.code.to_owned(),
             title: refusal.rule.title.to_owned(),
             message: refusal.summary.clone(),
-            evidence: refusal.because.clone(),
-            next: refusal
+            evidence: refusal.evidence.clone(),
+            next_commands: refusal
                 .next_commands(&target.name)
                 .iter()
-                .map(|command| flags.line(command, &target.namespace))
+                .map(|command| flags.format_command(command, &target.namespace))
                 .collect(),
-            unfinished,
+            is_unfinished,
             exit_code: Exit::Refused.code(),
         }
     }
 }
 
-impl Screen for Refused {
+impl CommandOutput for RefusalOutput {
     const KIND: &'static str = "Refusal";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        let first = vec![
-            Span::new(Label::Error, "refused "),
-            Span::new(Label::Heading, format!("{} ", self.code)),
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        let prefix = vec![
+            Span::new(TextStyle::Error, "refused "),
+            Span::new(TextStyle::Heading, format!("{} ", self.code)),
         ];
-        out.hanging(first, Label::Plain, &self.message);
+        out.push_wrapped(prefix, TextStyle::Plain, &self.message);
         for evidence in &self.evidence {
-            out.hanging(vec![Span::plain("  ")], Label::Faint, evidence);
+            out.push_wrapped(vec![Span::plain("  ")], TextStyle::Faint, evidence);
         }
-        for next in &self.next {
-            out.plain("  → ").line(Label::Command, next.as_str());
+        for command in &self.next_commands {
+            out.push_plain("  → ")
+                .push_line(TextStyle::Command, command.as_str());
         }
-        let state = if self.unfinished {
+
+        let state = if self.is_unfinished {
             "The operation is unfinished."
         } else {
             "Nothing was changed."
         };
-        out.plain(state).plain(" Why: ").line(
-            Label::Command,
+        out.push_plain(state).push_plain(" Why: ").push_line(
+            TextStyle::Command,
             format!("kubectl mariadb explain {}", self.code),
         );
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         vec![self.code.clone()]
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         Exit::Refused
     }
 }

@@ -1,7 +1,7 @@
 use jiff::Timestamp;
 
 use super::*;
-use crate::cli::global::{Colour, Format, Output};
+use crate::cli::global::{ColourMode, OutputArgs, OutputFormat};
 use crate::output::Printer;
 use crate::process::Process;
 
@@ -12,16 +12,18 @@ fn progress_has_times_in_a_log_and_not_at_a_terminal() {
         (process.terminal.own, process.terminal.stderr_is) = (true, is_terminal);
         let mut printer = Printer::new(
             &mut process,
-            Output {
-                format: Format::Table,
+            OutputArgs {
+                format: OutputFormat::Table,
                 no_headers: false,
-                color: Colour::Never,
+                color: ColourMode::Never,
             },
         );
-        printer.step(&Progress::new(&OperationEvent::Waits {
+
+        printer.print_operation_progress(&ProgressEvent::new(&OperationEvent::Waiting {
             why: "db-1 is starting",
         }));
-        printer.progress("3 MiB so far");
+        printer.print_progress("3 MiB so far");
+
         assert_eq!(
             captured.stderr(),
             format!("{time}      waiting: db-1 is starting\n{time}3 MiB so far\n")

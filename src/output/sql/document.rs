@@ -1,32 +1,33 @@
-//! Result sets for machines: one document, written while the rows come.
+//! Result sets for programs: one document, written while the rows arrive.
 //!
-//! Every value is a string or null, rows are lists in the order of the columns: duplicate names lose nothing.
+//! Every value is a string or null. Rows are lists in the order of the columns, so that duplicate
+//! column names lose nothing.
 
 use std::fmt::Write as _;
 
 use serde::Serialize;
 use serde_json::json;
 
-use super::Page;
-use crate::api::sql::client::{Done, Warning};
-use crate::api::sql::xml::Value;
+use super::SqlOutputBuffer;
+use crate::api::sql::client::{SqlDiagnostic, StatementOutcome};
+use crate::api::sql::xml::SqlValue;
 use crate::failure::{Exit, Failure};
-use crate::model::sql::Statement;
+use crate::model::sql::SplitStatement;
 use crate::output::structured::API_VERSION;
 
-pub const KIND: &str = "SqlResult";
+pub const RESULT_KIND: &str = "SqlResult";
 pub const ROW_KIND: &str = "SqlRow";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Syntax {
+pub enum DocumentSyntax {
     Json,
-    /// Blocks, with rows and texts as in JSON, which YAML reads too.
+    /// YAML blocks, with rows and strings written as in JSON, which is valid YAML.
     Yaml,
     /// One row per line; the last line is the document, without the rows.
-    Lines,
+    JsonLines,
 }
 
-/// The schema of a `SqlResult`, which is written row by row.
+/// The results of SQL statements on one server.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -35,7 +36,7 @@ pub struct SqlResult {
     pub server: String,
     pub statements: Vec<StatementResult>,
     /// Why the run ended early.
-    pub error: Option<RunError>,
+    pub error: Option<SqlRunError>,
     pub exit_code: u8,
 }
 
@@ -44,10 +45,10 @@ pub struct SqlResult {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StatementResult {
     pub statement: String,
-    /// The line of the input in which it begins, from 1.
+    /// The line of the input on which the statement begins, counted from 1.
     pub line: usize,
     pub result_sets: Vec<ResultSet>,
-    /// The number of changed rows. `null`: the statement changes none, or its end was not seen.
+    /// The number of changed rows. `null` if the statement changes none, or its end was not seen.
     pub rows_affected: Option<u64>,
     pub warnings: Vec<ServerMessage>,
     pub error: Option<ServerMessage>,
@@ -57,9 +58,10 @@ pub struct StatementResult {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ResultSet {
-    /// The names of the columns. `null`: without rows, the client does not print them.
+    /// The names of the columns. `null` if there are no rows, because the client then does not
+    /// print them.
     pub columns: Option<Vec<String>>,
-    /// Absent in the last line of `-o jsonl`.
+    /// The rows, each as a list of values. Absent in the last line of `-o jsonl`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rows: Option<Vec<Vec<Option<String>>>>,
     pub row_count: u64,
@@ -91,13 +93,14 @@ pub struct ServerMessage {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct RunError {
+#[cfg_attr(test, schemars(rename = "RunError"))]
+pub struct SqlRunError {
     pub reason: &'static str,
     pub message: String,
     pub hint: Option<String>,
 }
 
-impl From<&Failure> for RunError {
+impl From<&Failure> for SqlRunError {
     fn from(failure: &Failure) -> Self {
         Self {
             reason: failure.kind.reason(),
@@ -107,8 +110,8 @@ impl From<&Failure> for RunError {
     }
 }
 
-impl From<&Warning> for ServerMessage {
-    fn from(warning: &Warning) -> Self {
+impl From<&SqlDiagnostic> for ServerMessage {
+    fn from(warning: &SqlDiagnostic) -> Self {
         Self {
             level: warning.level.clone(),
             code: warning.code,
@@ -117,71 +120,73 @@ impl From<&Warning> for ServerMessage {
     }
 }
 
-/// How far the document is written.
+/// The part of the document that is being written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum In {
-    Nothing,
-    Statement,
+enum DocumentPosition {
+    BetweenStatements,
+    InStatement,
     /// In a result set that has no row yet.
-    Set,
-    Rows,
+    InEmptyResultSet,
+    InRows,
 }
 
-pub struct SqlDocument {
-    syntax: Syntax,
+pub struct SqlDocumentWriter {
+    syntax: DocumentSyntax,
     server: String,
-    at: In,
-    statements: u64,
-    sets: u64,
-    rows: u64,
+    position: DocumentPosition,
+    statement_count: u64,
+    result_set_count: u64,
+    row_count: u64,
     columns: Vec<String>,
-    /// The last line of `-o jsonl`.
+    /// The statements so far, without their rows, for the last line of `-o jsonl`.
     summary: Vec<StatementResult>,
 }
 
-impl SqlDocument {
+impl SqlDocumentWriter {
     #[must_use]
-    pub fn new(syntax: Syntax, server: &str) -> Self {
+    pub fn new(syntax: DocumentSyntax, server: &str) -> Self {
         Self {
             syntax,
             server: server.to_owned(),
-            at: In::Nothing,
-            statements: 0,
-            sets: 0,
-            rows: 0,
+            position: DocumentPosition::BetweenStatements,
+            statement_count: 0,
+            result_set_count: 0,
+            row_count: 0,
             columns: Vec::new(),
             summary: Vec::new(),
         }
     }
 
-    pub fn statement(&mut self, statement: &Statement, page: &mut Page) {
-        let out = &mut page.stdout;
-        let first = self.statements == 0;
-        if first {
-            self.head(out);
+    pub fn begin_statement(&mut self, statement: &SplitStatement, buffer: &mut SqlOutputBuffer) {
+        let out = &mut buffer.stdout;
+        let is_first = self.statement_count == 0;
+        if is_first {
+            self.write_header(out);
         }
-        self.statements += 1;
-        self.sets = 0;
-        self.at = In::Statement;
-        let text = text(&statement.text);
+
+        self.statement_count += 1;
+        self.result_set_count = 0;
+        self.position = DocumentPosition::InStatement;
+
+        let text = json_string(&statement.text);
         let _ = match self.syntax {
-            Syntax::Json => {
-                let comma = if first { "" } else { "," };
+            DocumentSyntax::Json => {
+                let comma = if is_first { "" } else { "," };
                 write!(
                     out,
                     "{comma}\n    {{\n      \"statement\": {text},\n      \"line\": {},\n      \"resultSets\": [",
                     statement.line
                 )
             }
-            Syntax::Yaml => {
-                let head = if first { "\n" } else { "" };
+            DocumentSyntax::Yaml => {
+                let head = if is_first { "\n" } else { "" };
                 write!(
                     out,
                     "{head}- statement: {text}\n  line: {}\n  resultSets:",
                     statement.line
                 )
             }
-            Syntax::Lines => {
+            DocumentSyntax::JsonLines => {
                 self.summary.push(StatementResult {
                     statement: statement.text.clone(),
                     line: statement.line,
@@ -195,34 +200,35 @@ impl SqlDocument {
         };
     }
 
-    pub fn columns(&mut self, columns: &[String], page: &mut Page) {
-        self.begin_set(Some(columns), page);
+    pub fn set_columns(&mut self, columns: &[String], buffer: &mut SqlOutputBuffer) {
+        self.begin_result_set(Some(columns), buffer);
         columns.clone_into(&mut self.columns);
     }
 
-    pub fn row(&mut self, row: &[Value], page: &mut Page) {
-        let out = &mut page.stdout;
-        self.rows += 1;
-        let first = self.at != In::Rows;
-        self.at = In::Rows;
+    pub fn push_row(&mut self, row: &[SqlValue], buffer: &mut SqlOutputBuffer) {
+        let out = &mut buffer.stdout;
+        self.row_count += 1;
+        let is_first = self.position != DocumentPosition::InRows;
+        self.position = DocumentPosition::InRows;
+
         let _ = match self.syntax {
-            Syntax::Json => write!(
+            DocumentSyntax::Json => write!(
                 out,
                 "{}\n            {}",
-                if first { "" } else { "," },
-                list(row)
+                if is_first { "" } else { "," },
+                json_row(row)
             ),
-            Syntax::Yaml => write!(out, "\n    - {}", list(row)),
-            Syntax::Lines => {
+            DocumentSyntax::Yaml => write!(out, "\n    - {}", json_row(row)),
+            DocumentSyntax::JsonLines => {
                 let row = SqlRow {
                     server: &self.server,
-                    statement: self.statements,
-                    result_set: self.sets,
+                    statement: self.statement_count,
+                    result_set: self.result_set_count,
                     columns: &self.columns,
                     values: row,
                 };
-                let line = crate::output::structured::text(
-                    crate::cli::global::Format::Jsonl,
+                let line = crate::output::structured::serialize_document(
+                    crate::cli::global::OutputFormat::Jsonl,
                     ROW_KIND,
                     &row,
                 );
@@ -232,23 +238,29 @@ impl SqlDocument {
         };
     }
 
-    pub fn end_of_set(&mut self, page: &mut Page) {
-        if self.at == In::Statement {
-            self.begin_set(None, page);
+    pub fn end_result_set(&mut self, buffer: &mut SqlOutputBuffer) {
+        if self.position == DocumentPosition::InStatement {
+            self.begin_result_set(None, buffer);
         }
-        let out = &mut page.stdout;
-        let rows = self.rows;
-        let _ = match (self.syntax, self.at) {
-            (Syntax::Json, In::Rows) => write!(
+
+        let out = &mut buffer.stdout;
+        let rows = self.row_count;
+        let _ = match (self.syntax, self.position) {
+            (DocumentSyntax::Json, DocumentPosition::InRows) => write!(
                 out,
                 "\n          ],\n          \"rowCount\": {rows}\n        }}"
             ),
-            (Syntax::Json, _) => write!(out, "],\n          \"rowCount\": {rows}\n        }}"),
-            (Syntax::Yaml, In::Rows) => write!(out, "\n    rowCount: {rows}"),
-            (Syntax::Yaml, _) => write!(out, " []\n    rowCount: {rows}"),
-            (Syntax::Lines, at) => {
-                let columns =
-                    (at != In::Set || !self.columns.is_empty()).then(|| self.columns.clone());
+            (DocumentSyntax::Json, _) => {
+                write!(out, "],\n          \"rowCount\": {rows}\n        }}")
+            }
+            (DocumentSyntax::Yaml, DocumentPosition::InRows) => {
+                write!(out, "\n    rowCount: {rows}")
+            }
+            (DocumentSyntax::Yaml, _) => write!(out, " []\n    rowCount: {rows}"),
+            (DocumentSyntax::JsonLines, position) => {
+                let columns = (position != DocumentPosition::InEmptyResultSet
+                    || !self.columns.is_empty())
+                .then(|| self.columns.clone());
                 if let Some(statement) = self.summary.last_mut() {
                     statement.result_sets.push(ResultSet {
                         columns,
@@ -259,57 +271,71 @@ impl SqlDocument {
                 Ok(())
             }
         };
-        self.at = In::Statement;
+
+        self.position = DocumentPosition::InStatement;
         self.columns.clear();
     }
 
-    pub fn done(&mut self, done: &Done, page: &mut Page) {
-        if matches!(self.at, In::Set | In::Rows) {
-            self.end_of_set(page);
+    pub fn end_statement(&mut self, done: &StatementOutcome, buffer: &mut SqlOutputBuffer) {
+        if matches!(
+            self.position,
+            DocumentPosition::InEmptyResultSet | DocumentPosition::InRows
+        ) {
+            self.end_result_set(buffer);
         }
+
         let warnings: Vec<ServerMessage> = done.warnings.iter().map(ServerMessage::from).collect();
         let error = done.error.as_ref().map(ServerMessage::from);
-        self.end_statement(done.rows_affected, warnings, error, &mut page.stdout);
+        self.write_statement_end(done.rows_affected, warnings, error, &mut buffer.stdout);
     }
 
-    pub fn finish(&mut self, failure: Option<&Failure>, page: &mut Page) {
-        if matches!(self.at, In::Set | In::Rows) {
-            self.end_of_set(page);
+    pub fn finish(&mut self, failure: Option<&Failure>, buffer: &mut SqlOutputBuffer) {
+        if matches!(
+            self.position,
+            DocumentPosition::InEmptyResultSet | DocumentPosition::InRows
+        ) {
+            self.end_result_set(buffer);
         }
-        if self.at == In::Statement {
-            // Its end was not seen.
-            self.end_statement(None, Vec::new(), None, &mut page.stdout);
+        if self.position == DocumentPosition::InStatement {
+            // The end of the statement was not seen.
+            self.write_statement_end(None, Vec::new(), None, &mut buffer.stdout);
         }
-        let out = &mut page.stdout;
-        let none = self.statements == 0;
-        if none {
-            self.head(out);
+
+        let out = &mut buffer.stdout;
+        let is_empty = self.statement_count == 0;
+        if is_empty {
+            self.write_header(out);
         }
-        let error = failure.map(RunError::from);
-        let exit_code = failure.map_or(Exit::Ok, Failure::exit).code();
+
+        let error = failure.map(SqlRunError::from);
+        let exit_code = failure.map_or(Exit::Ok, Failure::exit_code).code();
         let _ = match self.syntax {
-            Syntax::Json => {
-                let end = if none { "]" } else { "\n  ]" };
+            DocumentSyntax::Json => {
+                let end = if is_empty { "]" } else { "\n  ]" };
                 writeln!(
                     out,
                     "{end},\n  \"error\": {},\n  \"exitCode\": {exit_code}\n}}",
-                    value(&error)
+                    json_value(&error)
                 )
             }
-            Syntax::Yaml => {
-                let end = if none { " []\n" } else { "" };
-                writeln!(out, "{end}error: {}\nexitCode: {exit_code}", value(&error))
+            DocumentSyntax::Yaml => {
+                let end = if is_empty { " []\n" } else { "" };
+                writeln!(
+                    out,
+                    "{end}error: {}\nexitCode: {exit_code}",
+                    json_value(&error)
+                )
             }
-            Syntax::Lines => {
+            DocumentSyntax::JsonLines => {
                 let result = SqlResult {
                     server: self.server.clone(),
                     statements: std::mem::take(&mut self.summary),
                     error,
                     exit_code,
                 };
-                let line = crate::output::structured::text(
-                    crate::cli::global::Format::Jsonl,
-                    KIND,
+                let line = crate::output::structured::serialize_document(
+                    crate::cli::global::OutputFormat::Jsonl,
+                    RESULT_KIND,
                     &result,
                 );
                 out.push_str(&line.unwrap_or_default());
@@ -318,70 +344,74 @@ impl SqlDocument {
         };
     }
 
-    fn head(&self, out: &mut String) {
-        let server = text(&self.server);
+    fn write_header(&self, out: &mut String) {
+        let server = json_string(&self.server);
         let _ = match self.syntax {
-            Syntax::Json => write!(
+            DocumentSyntax::Json => write!(
                 out,
-                "{{\n  \"apiVersion\": \"{API_VERSION}\",\n  \"kind\": \"{KIND}\",\n  \"server\": {server},\n  \"statements\": ["
+                "{{\n  \"apiVersion\": \"{API_VERSION}\",\n  \"kind\": \"{RESULT_KIND}\",\n  \"server\": {server},\n  \"statements\": ["
             ),
-            Syntax::Yaml => write!(
+            DocumentSyntax::Yaml => write!(
                 out,
-                "apiVersion: {API_VERSION}\nkind: {KIND}\nserver: {server}\nstatements:"
+                "apiVersion: {API_VERSION}\nkind: {RESULT_KIND}\nserver: {server}\nstatements:"
             ),
-            Syntax::Lines => Ok(()),
+            DocumentSyntax::JsonLines => Ok(()),
         };
     }
 
-    fn begin_set(&mut self, columns: Option<&[String]>, page: &mut Page) {
-        let out = &mut page.stdout;
-        let first = self.sets == 0;
-        self.sets += 1;
-        self.rows = 0;
-        self.at = In::Set;
-        let columns = value(&columns);
+    fn begin_result_set(&mut self, columns: Option<&[String]>, buffer: &mut SqlOutputBuffer) {
+        let out = &mut buffer.stdout;
+        let is_first = self.result_set_count == 0;
+        self.result_set_count += 1;
+        self.row_count = 0;
+        self.position = DocumentPosition::InEmptyResultSet;
+
+        let columns = json_value(&columns);
         let _ = match self.syntax {
-            Syntax::Json => {
-                let comma = if first { "" } else { "," };
+            DocumentSyntax::Json => {
+                let comma = if is_first { "" } else { "," };
                 write!(
                     out,
                     "{comma}\n        {{\n          \"columns\": {columns},\n          \"rows\": ["
                 )
             }
-            Syntax::Yaml => write!(out, "\n  - columns: {columns}\n    rows:"),
-            Syntax::Lines => Ok(()),
+            DocumentSyntax::Yaml => write!(out, "\n  - columns: {columns}\n    rows:"),
+            DocumentSyntax::JsonLines => Ok(()),
         };
     }
 
-    fn end_statement(
+    fn write_statement_end(
         &mut self,
         affected: Option<u64>,
         warnings: Vec<ServerMessage>,
         error: Option<ServerMessage>,
         out: &mut String,
     ) {
-        self.at = In::Nothing;
-        let sets = self.sets > 0;
+        self.position = DocumentPosition::BetweenStatements;
+        let has_result_sets = self.result_set_count > 0;
+
         let _ = match self.syntax {
-            Syntax::Json => {
-                let end = if sets { "\n      ]" } else { "]" };
-                let (affected, warnings, error) =
-                    (value(&affected), value(&warnings), value(&error));
+            DocumentSyntax::Json => {
+                let end = if has_result_sets { "\n      ]" } else { "]" };
+                let affected = json_value(&affected);
+                let warnings = json_value(&warnings);
+                let error = json_value(&error);
                 write!(
                     out,
                     "{end},\n      \"rowsAffected\": {affected},\n      \"warnings\": {warnings},\n      \"error\": {error}\n    }}"
                 )
             }
-            Syntax::Yaml => {
-                let end = if sets { "\n" } else { " []\n" };
-                let (affected, warnings, error) =
-                    (value(&affected), value(&warnings), value(&error));
+            DocumentSyntax::Yaml => {
+                let end = if has_result_sets { "\n" } else { " []\n" };
+                let affected = json_value(&affected);
+                let warnings = json_value(&warnings);
+                let error = json_value(&error);
                 writeln!(
                     out,
                     "{end}  rowsAffected: {affected}\n  warnings: {warnings}\n  error: {error}"
                 )
             }
-            Syntax::Lines => {
+            DocumentSyntax::JsonLines => {
                 if let Some(statement) = self.summary.last_mut() {
                     (statement.rows_affected, statement.warnings, statement.error) =
                         (affected, warnings, error);
@@ -392,36 +422,40 @@ impl SqlDocument {
     }
 }
 
-/// A text as JSON writes it, without the characters that YAML does not allow as they are.
-fn text(plain: &str) -> String {
-    for_yaml(json!(plain).to_string())
+/// A string in JSON syntax, with the characters escaped that YAML does not allow.
+fn json_string(plain: &str) -> String {
+    escape_for_yaml(json!(plain).to_string())
 }
 
-fn value(plain: &impl Serialize) -> String {
-    // Our own types have string keys and no fallible serializers: nothing in them can fail to be written.
-    for_yaml(serde_json::to_string(plain).expect("lists, texts and numbers"))
+fn json_value(plain: &impl Serialize) -> String {
+    // Our own types have string keys and no fallible serializers: nothing in them can fail to be
+    // written.
+    escape_for_yaml(serde_json::to_string(plain).expect("lists, texts and numbers"))
 }
 
-fn list(row: &[Value]) -> String {
-    value(&row)
+fn json_row(row: &[SqlValue]) -> String {
+    json_value(&row)
 }
 
-fn for_yaml(json: String) -> String {
-    let odd = |c: char| {
+fn escape_for_yaml(json: String) -> String {
+    let needs_escape = |c: char| {
         matches!(
             c,
             '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
         )
     };
-    if !json.contains(odd) {
+
+    if !json.contains(needs_escape) {
         return json;
     }
-    json.chars()
-        .fold(String::with_capacity(json.len() + 8), |told, c| {
-            if odd(c) {
-                format!("{told}\\u{:04x}", u32::from(c))
-            } else {
-                told + c.encode_utf8(&mut [0; 4])
-            }
-        })
+
+    let mut escaped = String::with_capacity(json.len() + 8);
+    for character in json.chars() {
+        if needs_escape(character) {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(character)));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
 }

@@ -1,4 +1,5 @@
-//! The prompt of the shell: line editing and history. It reads and draws on the terminal itself.
+//! The prompt of the SQL shell, with line editing and history. It reads from and draws on the
+//! terminal directly.
 
 use std::io;
 
@@ -8,75 +9,81 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// The input at one prompt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Typed {
+pub enum PromptInput {
     Line(String),
     /// Ctrl-C.
     Interrupted,
     /// Ctrl-D, or the terminal was closed.
-    End,
+    EndOfInput,
 }
 
 /// A line editor in a separate thread, so that a lost connection is noticed while the user types.
-pub struct Editor {
-    asks: std::sync::mpsc::Sender<EditorRequest>,
-    typed: UnboundedReceiver<Typed>,
+pub struct LineEditor {
+    requests: std::sync::mpsc::Sender<EditorRequest>,
+    inputs: UnboundedReceiver<PromptInput>,
 }
 
 enum EditorRequest {
-    Line(String),
-    Remember(String),
+    ReadLine(String),
+    AddToHistory(String),
 }
 
-impl Editor {
+impl LineEditor {
     /// # Errors
     /// The terminal cannot be used.
     pub fn open() -> io::Result<Self> {
-        let mut lines = rustyline::DefaultEditor::new().map_err(io::Error::other)?;
-        // What is pasted runs only at its line ends, as it was written.
-        lines.enable_bracketed_paste(true);
-        let (asks, asked) = std::sync::mpsc::channel();
-        let (tell, typed) = unbounded_channel();
+        let mut line_reader = rustyline::DefaultEditor::new().map_err(io::Error::other)?;
+        // Pasted text runs only at its line ends, as it was written.
+        line_reader.enable_bracketed_paste(true);
+
+        let (requests, request_receiver) = std::sync::mpsc::channel();
+        let (input_sender, inputs) = unbounded_channel();
+
         std::thread::Builder::new()
             .name("prompt".to_owned())
             .spawn(move || {
-                while let Ok(ask) = asked.recv() {
-                    let answer = match ask {
-                        EditorRequest::Remember(statement) => {
-                            let _ = lines.add_history_entry(statement);
+                while let Ok(request) = request_receiver.recv() {
+                    let answer = match request {
+                        EditorRequest::AddToHistory(statement) => {
+                            let _ = line_reader.add_history_entry(statement);
                             continue;
                         }
-                        EditorRequest::Line(prompt) => match lines.readline(&prompt) {
-                            Ok(line) => Typed::Line(line),
-                            Err(ReadlineError::Interrupted) => Typed::Interrupted,
-                            Err(_) => Typed::End,
+                        EditorRequest::ReadLine(prompt) => match line_reader.readline(&prompt) {
+                            Ok(line) => PromptInput::Line(line),
+                            Err(ReadlineError::Interrupted) => PromptInput::Interrupted,
+                            Err(_) => PromptInput::EndOfInput,
                         },
                     };
-                    if tell.send(answer).is_err() {
+                    if input_sender.send(answer).is_err() {
                         return;
                     }
                 }
             })?;
-        Ok(Self { asks, typed })
+
+        Ok(Self { requests, inputs })
     }
 
-    /// Shows the prompt; [`Self::typed`] returns the line.
-    pub fn ask(&self, prompt: &str) {
-        // If the thread has ended, `typed` returns the end.
-        let _ = self.asks.send(EditorRequest::Line(prompt.to_owned()));
+    /// Shows the prompt. [`Self::next_input`] returns what is typed.
+    pub fn show_prompt(&self, prompt: &str) {
+        // If the thread has ended, `next_input` returns the end of input.
+        let _ = self
+            .requests
+            .send(EditorRequest::ReadLine(prompt.to_owned()));
     }
 
-    /// What was typed. Cancelling the call loses nothing.
-    pub async fn typed(&mut self) -> Typed {
-        self.typed.recv().await.unwrap_or(Typed::End)
+    /// Waits for the input at the prompt. Cancelling the call loses nothing.
+    pub async fn next_input(&mut self) -> PromptInput {
+        self.inputs.recv().await.unwrap_or(PromptInput::EndOfInput)
     }
 
-    /// Adds a statement to the history, which is kept until the shell ends. Statements about passwords are left out.
-    pub fn remember(&self, statement: &str) {
+    /// Adds a statement to the history, which is kept until the shell ends. Statements about
+    /// passwords are left out.
+    pub fn add_to_history(&self, statement: &str) {
         let lower = statement.to_ascii_lowercase();
         if !lower.contains("identified") && !lower.contains("password") {
             let _ = self
-                .asks
-                .send(EditorRequest::Remember(format!("{statement};")));
+                .requests
+                .send(EditorRequest::AddToHistory(format!("{statement};")));
         }
     }
 }

@@ -1,109 +1,118 @@
-//! Results of SQL statements, written as they arrive: memory holds a screenful, however large the result is.
+//! Results of SQL statements, written as they arrive. Only about a screenful is in memory, however
+//! large the result is.
 
+pub mod buffered;
 pub mod document;
 pub mod editor;
-pub mod held;
-pub mod side;
+pub mod side_by_side;
 pub mod table;
 #[cfg(test)]
 mod tests;
 
-use crate::api::sql::client::Done;
-use crate::api::sql::xml::Value;
-use crate::cli::global::Format;
+use crate::api::sql::client::StatementOutcome;
+use crate::api::sql::xml::SqlValue;
+use crate::cli::global::OutputFormat;
 use crate::failure::Failure;
-use crate::model::sql::Statement;
+use crate::model::sql::SplitStatement;
 
-use self::document::{SqlDocument, Syntax};
-use self::held::BufferedResults;
+use self::document::{DocumentSyntax, SqlDocumentWriter};
 use self::table::ResultTable;
+use buffered::BufferedResults;
 
-/// What is ready to be written to each stream.
+/// SQL output that is ready to be written to stdout and stderr.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Page {
+pub struct SqlOutputBuffer {
     pub stdout: String,
     pub stderr: String,
 }
 
-/// Writes the results of one server.
-pub enum Writer {
-    People(ResultTable),
-    Machines(SqlDocument),
-    /// Not yet: they are compared with others first.
-    Held(BufferedResults),
+/// Writes the SQL results of one server, in the requested format.
+pub enum SqlResultWriter {
+    Table(ResultTable),
+    Document(SqlDocumentWriter),
+    /// Keeps the results in memory, to compare them with those of other servers first.
+    Buffered(BufferedResults),
 }
 
-impl Writer {
-    /// `width`: columns of the terminal that stdout is, if it is one.
+impl SqlResultWriter {
+    /// Creates the writer for `format`. `width` is the width of the terminal, if stdout is one.
     #[must_use]
-    pub fn new(format: Format, pod: &str, width: Option<u16>, headers: bool, colour: bool) -> Self {
-        let document = |syntax| Self::Machines(SqlDocument::new(syntax, pod));
+    pub fn new(
+        format: OutputFormat,
+        pod: &str,
+        width: Option<u16>,
+        has_headers: bool,
+        use_colour: bool,
+    ) -> Self {
+        let document = |syntax| Self::Document(SqlDocumentWriter::new(syntax, pod));
         match format {
-            Format::Json => document(Syntax::Json),
-            Format::Yaml => document(Syntax::Yaml),
-            Format::Jsonl => document(Syntax::Lines),
-            Format::Wide => Self::People(ResultTable::new(None, headers, colour)),
-            Format::Table | Format::Name => {
-                Self::People(ResultTable::new(width.map(usize::from), headers, colour))
-            }
+            OutputFormat::Json => document(DocumentSyntax::Json),
+            OutputFormat::Yaml => document(DocumentSyntax::Yaml),
+            OutputFormat::Jsonl => document(DocumentSyntax::JsonLines),
+            OutputFormat::Wide => Self::Table(ResultTable::new(None, has_headers, use_colour)),
+            OutputFormat::Table | OutputFormat::Name => Self::Table(ResultTable::new(
+                width.map(usize::from),
+                has_headers,
+                use_colour,
+            )),
         }
     }
 
-    /// A statement is about to run.
-    pub fn statement(&mut self, statement: &Statement, page: &mut Page) {
+    /// Called before a statement runs.
+    pub fn begin_statement(&mut self, statement: &SplitStatement, buffer: &mut SqlOutputBuffer) {
         match self {
-            Self::People(table) => table.statement(statement),
-            Self::Machines(document) => document.statement(statement, page),
-            Self::Held(held) => held.statement(),
+            Self::Table(table) => table.begin_statement(statement),
+            Self::Document(document) => document.begin_statement(statement, buffer),
+            Self::Buffered(buffered) => buffered.begin_statement(),
         }
     }
 
-    pub fn columns(&mut self, columns: Vec<String>, page: &mut Page) {
+    pub fn set_columns(&mut self, columns: Vec<String>, buffer: &mut SqlOutputBuffer) {
         match self {
-            Self::People(table) => table.columns(columns),
-            Self::Machines(document) => document.columns(&columns, page),
-            Self::Held(held) => held.columns(columns),
+            Self::Table(table) => table.set_columns(columns),
+            Self::Document(document) => document.set_columns(&columns, buffer),
+            Self::Buffered(buffered) => buffered.set_columns(columns),
         }
     }
 
-    pub fn row(&mut self, row: Vec<Value>, page: &mut Page) {
+    pub fn push_row(&mut self, row: Vec<SqlValue>, buffer: &mut SqlOutputBuffer) {
         match self {
-            Self::People(table) => table.row(row, page),
-            Self::Machines(document) => document.row(&row, page),
-            Self::Held(held) => held.row(row),
+            Self::Table(table) => table.push_row(row, buffer),
+            Self::Document(document) => document.push_row(&row, buffer),
+            Self::Buffered(buffered) => buffered.push_row(row),
         }
     }
 
-    pub fn end_of_set(&mut self, page: &mut Page) {
+    pub fn end_result_set(&mut self, buffer: &mut SqlOutputBuffer) {
         match self {
-            Self::People(table) => table.end_of_set(page),
-            Self::Machines(document) => document.end_of_set(page),
-            Self::Held(held) => held.end_of_set(),
+            Self::Table(table) => table.end_result_set(buffer),
+            Self::Document(document) => document.end_result_set(buffer),
+            Self::Buffered(buffered) => buffered.end_result_set(),
         }
     }
 
-    /// The statement is over, well or not.
-    pub fn done(&mut self, done: &Done, page: &mut Page) {
+    /// Called when a statement has ended, successfully or not.
+    pub fn end_statement(&mut self, done: &StatementOutcome, buffer: &mut SqlOutputBuffer) {
         match self {
-            Self::People(table) => table.done(done, page),
-            Self::Machines(document) => document.done(done, page),
-            Self::Held(held) => held.done(done),
+            Self::Table(table) => table.end_statement(done, buffer),
+            Self::Document(document) => document.end_statement(done, buffer),
+            Self::Buffered(buffered) => buffered.end_statement(done),
         }
     }
 
-    /// Nothing more arrives for now: rows that are held back are shown.
-    pub fn pause(&mut self, page: &mut Page) {
-        if let Self::People(table) = self {
-            table.pause(page);
+    /// Writes the rows that are buffered, because nothing more arrives for now.
+    pub fn flush_rows(&mut self, buffer: &mut SqlOutputBuffer) {
+        if let Self::Table(table) = self {
+            table.flush_rows(buffer);
         }
     }
 
-    /// The last of it.
-    pub fn finish(&mut self, failure: Option<&Failure>, page: &mut Page) {
+    /// Ends the output after the last statement, or after `failure`.
+    pub fn finish(&mut self, failure: Option<&Failure>, buffer: &mut SqlOutputBuffer) {
         match self {
-            Self::People(table) => table.pause(page),
-            Self::Machines(document) => document.finish(failure, page),
-            Self::Held(_) => {}
+            Self::Table(table) => table.flush_rows(buffer),
+            Self::Document(document) => document.finish(failure, buffer),
+            Self::Buffered(_) => {}
         }
     }
 }

@@ -4,204 +4,233 @@ use std::fmt::Write as _;
 
 use unicode_width::UnicodeWidthStr as _;
 
-use super::Page;
-use crate::api::sql::client::Done;
-use crate::api::sql::xml::Value;
-use crate::model::sql::Statement;
-use crate::output::style::Label;
+use super::SqlOutputBuffer;
+use crate::api::sql::client::StatementOutcome;
+use crate::api::sql::xml::SqlValue;
+use crate::model::sql::SplitStatement;
+use crate::output::style::TextStyle;
 
-/// Rows that decide how wide the columns are.
-const HELD_ROWS: usize = 200;
-/// More than this is not held either.
-const HELD_BYTES: usize = 256 << 10;
-const GAP: &str = "  ";
+/// How many rows are buffered to determine the column widths.
+const MAX_BUFFERED_ROWS: usize = 200;
+/// How many bytes of rows are buffered at most to determine the column widths.
+const MAX_BUFFERED_BYTES: usize = 256 << 10;
+const COLUMN_GAP: &str = "  ";
 
 pub struct ResultTable {
-    /// Columns of the terminal; `None`: the width is not limited.
-    width: Option<usize>,
-    headers: bool,
-    colour: bool,
-    /// `\G`.
-    asked_vertical: bool,
-    /// Asked for, or a table of this set would be too wide.
-    vertical: bool,
+    /// The width of the terminal. `None` if the width is not limited.
+    max_width: Option<usize>,
+    has_headers: bool,
+    use_colour: bool,
+    /// Whether the statement ends in `\G`.
+    is_vertical_requested: bool,
+    /// Whether this result set is shown one value per line, because that was requested or a table
+    /// would be too wide.
+    is_vertical: bool,
     columns: Vec<String>,
-    held: Vec<Vec<Value>>,
-    held_bytes: usize,
+    buffered_rows: Vec<Vec<SqlValue>>,
+    buffered_bytes: usize,
     /// How wide each column is, once that is decided.
     widths: Option<Vec<usize>>,
-    rows: u64,
-    sets: u64,
-    sets_of_statement: u64,
+    row_count: u64,
+    printed_set_count: u64,
+    statement_set_count: u64,
 }
 
 impl ResultTable {
     #[must_use]
-    pub fn new(width: Option<usize>, headers: bool, colour: bool) -> Self {
+    pub fn new(max_width: Option<usize>, has_headers: bool, use_colour: bool) -> Self {
         Self {
-            width,
-            headers,
-            colour,
-            asked_vertical: false,
-            vertical: false,
+            max_width,
+            has_headers,
+            use_colour,
+            is_vertical_requested: false,
+            is_vertical: false,
             columns: Vec::new(),
-            held: Vec::new(),
-            held_bytes: 0,
+            buffered_rows: Vec::new(),
+            buffered_bytes: 0,
             widths: None,
-            rows: 0,
-            sets: 0,
-            sets_of_statement: 0,
+            row_count: 0,
+            printed_set_count: 0,
+            statement_set_count: 0,
         }
     }
 
-    pub fn statement(&mut self, statement: &Statement) {
-        self.asked_vertical = statement.vertical;
-        self.vertical = statement.vertical;
-        self.sets_of_statement = 0;
+    pub fn begin_statement(&mut self, statement: &SplitStatement) {
+        self.is_vertical_requested = statement.is_vertical;
+        self.is_vertical = statement.is_vertical;
+        self.statement_set_count = 0;
     }
 
-    pub fn columns(&mut self, columns: Vec<String>) {
+    pub fn set_columns(&mut self, columns: Vec<String>) {
         self.columns = columns;
     }
 
-    pub fn row(&mut self, row: Vec<Value>, page: &mut Page) {
-        self.held_bytes += row.iter().flatten().map(String::len).sum::<usize>();
-        self.held.push(row);
-        if self.widths.is_some() || self.held.len() >= HELD_ROWS || self.held_bytes >= HELD_BYTES {
-            self.pause(page);
+    pub fn push_row(&mut self, row: Vec<SqlValue>, buffer: &mut SqlOutputBuffer) {
+        self.buffered_bytes += row.iter().flatten().map(String::len).sum::<usize>();
+        self.buffered_rows.push(row);
+        if self.widths.is_some()
+            || self.buffered_rows.len() >= MAX_BUFFERED_ROWS
+            || self.buffered_bytes >= MAX_BUFFERED_BYTES
+        {
+            self.flush_rows(buffer);
         }
     }
 
-    /// Shows what is held back.
-    pub fn pause(&mut self, page: &mut Page) {
-        if self.held.is_empty() {
+    /// Writes the buffered rows.
+    pub fn flush_rows(&mut self, buffer: &mut SqlOutputBuffer) {
+        if self.buffered_rows.is_empty() {
             return;
         }
-        let held = std::mem::take(&mut self.held);
-        self.held_bytes = 0;
+
+        let buffered_rows = std::mem::take(&mut self.buffered_rows);
+        self.buffered_bytes = 0;
         let widths = match self.widths.take() {
             Some(widths) => widths,
-            None => self.settle(&held, page),
+            None => self.choose_widths_and_write_header(&buffered_rows, buffer),
         };
-        for row in held {
-            self.rows += 1;
-            if self.vertical {
-                self.show_vertical(&row, page);
+
+        for row in buffered_rows {
+            self.row_count += 1;
+            if self.is_vertical {
+                self.write_vertical_row(&row, buffer);
             } else {
-                self.show(&row, &widths, page);
+                self.write_row(&row, &widths, buffer);
             }
         }
         self.widths = Some(widths);
     }
 
-    pub fn end_of_set(&mut self, page: &mut Page) {
-        self.pause(page);
-        if self.rows == 0 {
-            page.stderr.push_str("no rows\n");
+    pub fn end_result_set(&mut self, buffer: &mut SqlOutputBuffer) {
+        self.flush_rows(buffer);
+        if self.row_count == 0 {
+            buffer.stderr.push_str("no rows\n");
         }
-        self.sets += u64::from(self.rows > 0);
-        self.sets_of_statement += 1;
-        self.rows = 0;
+
+        self.printed_set_count += u64::from(self.row_count > 0);
+        self.statement_set_count += 1;
+        self.row_count = 0;
         self.widths = None;
-        self.vertical = self.asked_vertical;
+        self.is_vertical = self.is_vertical_requested;
     }
 
-    pub fn done(&mut self, done: &Done, page: &mut Page) {
-        if let (0, Some(rows)) = (self.sets_of_statement, done.rows_affected) {
+    pub fn end_statement(&mut self, done: &StatementOutcome, buffer: &mut SqlOutputBuffer) {
+        if let (0, Some(rows)) = (self.statement_set_count, done.rows_affected) {
             let _ = writeln!(
-                page.stderr,
+                buffer.stderr,
                 "{rows} {} affected",
                 if rows == 1 { "row" } else { "rows" }
             );
         }
+
         for warning in &done.warnings {
-            let word =
-                Label::Warning.paint(&format!("{}:", warning.level.to_lowercase()), self.colour);
+            let word = TextStyle::Warning.paint(
+                &format!("{}:", warning.level.to_lowercase()),
+                self.use_colour,
+            );
             let _ = writeln!(
-                page.stderr,
+                buffer.stderr,
                 "{word} {}: {}",
                 warning.code,
-                on_one_line(&warning.message)
+                escape_to_one_line(&warning.message)
             );
         }
     }
 
-    /// Decides on the widths, and writes the header.
-    fn settle(&mut self, held: &[Vec<Value>], page: &mut Page) -> Vec<usize> {
+    fn choose_widths_and_write_header(
+        &mut self,
+        buffered_rows: &[Vec<SqlValue>],
+        buffer: &mut SqlOutputBuffer,
+    ) -> Vec<usize> {
         let mut widths: Vec<usize> = self
             .columns
             .iter()
-            .map(|name| on_one_line(name).width())
+            .map(|name| escape_to_one_line(name).width())
             .collect();
-        for row in held {
+        for row in buffered_rows {
             for (width, value) in widths.iter_mut().zip(row) {
-                *width = (*width).max(cell(value).width());
+                *width = (*width).max(format_cell(value).width());
             }
         }
-        let whole = widths.iter().sum::<usize>() + GAP.len() * widths.len().saturating_sub(1);
-        self.vertical |= self.width.is_some_and(|most| whole > most);
-        if self.sets > 0 && self.rows == 0 {
-            page.stdout.push('\n');
+
+        let table_width =
+            widths.iter().sum::<usize>() + COLUMN_GAP.len() * widths.len().saturating_sub(1);
+        self.is_vertical |= self.max_width.is_some_and(|limit| table_width > limit);
+
+        if self.printed_set_count > 0 && self.row_count == 0 {
+            buffer.stdout.push('\n');
         }
-        if self.headers && !self.vertical {
-            let names: Vec<String> = self.columns.iter().map(|name| on_one_line(name)).collect();
-            let line = line(names.iter().map(String::as_str), &widths);
-            page.stdout
-                .push_str(&Label::Heading.paint(&line, self.colour));
-            page.stdout.push('\n');
+        if self.has_headers && !self.is_vertical {
+            let names: Vec<String> = self
+                .columns
+                .iter()
+                .map(|name| escape_to_one_line(name))
+                .collect();
+            let line = format_table_line(names.iter().map(String::as_str), &widths);
+            buffer
+                .stdout
+                .push_str(&TextStyle::Heading.paint(&line, self.use_colour));
+            buffer.stdout.push('\n');
         }
+
         widths
     }
 
-    fn show(&self, row: &[Value], widths: &[usize], page: &mut Page) {
+    fn write_row(&self, row: &[SqlValue], widths: &[usize], buffer: &mut SqlOutputBuffer) {
         let last = row.len().saturating_sub(1);
         for (at, (value, width)) in row.iter().zip(widths).enumerate() {
-            let text = cell(value);
+            let text = format_cell(value);
             let pad = if at == last {
                 0
             } else {
-                width.saturating_sub(text.width()) + GAP.len()
+                width.saturating_sub(text.width()) + COLUMN_GAP.len()
             };
             let label = if value.is_none() {
-                Label::Faint
+                TextStyle::Faint
             } else {
-                Label::Plain
+                TextStyle::Plain
             };
-            page.stdout.push_str(&label.paint(&text, self.colour));
-            page.stdout.extend(std::iter::repeat_n(' ', pad));
+            buffer.stdout.push_str(&label.paint(&text, self.use_colour));
+            buffer.stdout.extend(std::iter::repeat_n(' ', pad));
         }
-        page.stdout.push('\n');
+
+        buffer.stdout.push('\n');
     }
 
-    fn show_vertical(&self, row: &[Value], page: &mut Page) {
+    fn write_vertical_row(&self, row: &[SqlValue], buffer: &mut SqlOutputBuffer) {
         let stars = "*".repeat(27);
-        if self.headers {
-            let _ = writeln!(page.stdout, "{stars} {}. row {stars}", self.rows);
+        if self.has_headers {
+            let _ = writeln!(buffer.stdout, "{stars} {}. row {stars}", self.row_count);
         }
+
         let widest = self
             .columns
             .iter()
-            .map(|name| on_one_line(name).width())
+            .map(|name| escape_to_one_line(name).width())
             .max()
             .unwrap_or_default();
         for (name, value) in self.columns.iter().zip(row) {
-            let name = on_one_line(name);
+            let name = escape_to_one_line(name);
             let pad = " ".repeat(widest - name.width());
             let text = match value {
-                None => Label::Faint.paint("NULL", self.colour),
-                Some(text) => quoted_null(text).unwrap_or_else(|| with_lines(text)),
+                None => TextStyle::Faint.paint("NULL", self.use_colour),
+                Some(text) => {
+                    quote_null_lookalike(text).unwrap_or_else(|| escape_keeping_lines(text))
+                }
             };
             let _ = writeln!(
-                page.stdout,
+                buffer.stdout,
                 "{pad}{}: {text}",
-                Label::Heading.paint(&name, self.colour)
+                TextStyle::Heading.paint(&name, self.use_colour)
             );
         }
     }
 }
 
-/// A line of a table; the last cell is not filled up.
-fn line<'a>(cells: impl ExactSizeIterator<Item = &'a str>, widths: &[usize]) -> String {
+/// Formats one line of a table. The last cell is not padded.
+fn format_table_line<'a>(
+    cells: impl ExactSizeIterator<Item = &'a str>,
+    widths: &[usize],
+) -> String {
     let last = cells.len().saturating_sub(1);
     let mut line = String::new();
     for (at, (text, width)) in cells.zip(widths).enumerate() {
@@ -209,52 +238,56 @@ fn line<'a>(cells: impl ExactSizeIterator<Item = &'a str>, widths: &[usize]) -> 
         if at < last {
             line.extend(std::iter::repeat_n(
                 ' ',
-                width.saturating_sub(text.width()) + GAP.len(),
+                width.saturating_sub(text.width()) + COLUMN_GAP.len(),
             ));
         }
     }
     line
 }
 
-/// A value in one line: NULL, and never something else that looks like it.
+/// Formats a value on one line. Only SQL NULL is shown as `NULL`: a string that looks like it is
+/// quoted.
 #[must_use]
-pub fn cell(value: &Value) -> String {
+pub fn format_cell(value: &SqlValue) -> String {
     match value {
         None => "NULL".to_owned(),
-        Some(text) => quoted_null(text).unwrap_or_else(|| on_one_line(text)),
+        Some(text) => quote_null_lookalike(text).unwrap_or_else(|| escape_to_one_line(text)),
     }
 }
 
-/// The text NULL, in one more pair of quotes than it has.
-fn quoted_null(text: &str) -> Option<String> {
+/// If `text` is `NULL` inside any number of quotes, returns it with one more pair of quotes.
+fn quote_null_lookalike(text: &str) -> Option<String> {
     let bare = text.trim_start_matches('\'');
     let quotes = text.len() - bare.len();
     (bare.strip_prefix("NULL") == Some("'".repeat(quotes).as_str())).then(|| format!("'{text}'"))
 }
 
-/// Control characters as escapes: no value may drive the terminal.
-fn on_one_line(text: &str) -> String {
-    escaped(text, |_| false)
+/// Escapes all control characters, so that no value can control the terminal.
+fn escape_to_one_line(text: &str) -> String {
+    escape_control_chars(text, |_| false)
 }
 
-/// The same, but lines stay lines.
-fn with_lines(text: &str) -> String {
-    escaped(text, |c| matches!(c, '\n' | '\t'))
+/// Escapes control characters other than newlines and tabs.
+fn escape_keeping_lines(text: &str) -> String {
+    escape_control_chars(text, |c| matches!(c, '\n' | '\t'))
 }
 
-fn escaped(text: &str, kept: impl Fn(char) -> bool) -> String {
+fn escape_control_chars(text: &str, should_keep: impl Fn(char) -> bool) -> String {
     if !text.contains(char::is_control) {
         return text.to_owned();
     }
-    text.chars()
-        .fold(String::with_capacity(text.len() + 8), |mut told, c| {
+
+    text.chars().fold(
+        String::with_capacity(text.len() + 8),
+        |mut escaped_text, c| {
             match c {
-                _ if !c.is_control() || kept(c) => told.push(c),
-                '\n' => told.push_str("\\n"),
-                '\t' => told.push_str("\\t"),
-                '\r' => told.push_str("\\r"),
-                _ => told.push_str(&format!("\\x{:02X}", u32::from(c))),
+                _ if !c.is_control() || should_keep(c) => escaped_text.push(c),
+                '\n' => escaped_text.push_str("\\n"),
+                '\t' => escaped_text.push_str("\\t"),
+                '\r' => escaped_text.push_str("\\r"),
+                _ => escaped_text.push_str(&format!("\\x{:02X}", u32::from(c))),
             }
-            told
-        })
+            escaped_text
+        },
+    )
 }

@@ -1,92 +1,126 @@
-//! What stands below the pods' table: the facts of the whole cluster, by its topology.
+//! The sections below the table of pods: facts about the whole cluster, depending on its topology.
 
 use super::replication::ReplicationStatus;
-use super::table::percent;
-use super::{GaleraStatus, Status};
-use crate::model::transfer::Bytes;
-use crate::output::age::duration;
-use crate::output::style::Label;
-use crate::output::styled::{Column, Span, Styled};
+use super::table::format_percent;
+use super::{ClusterStatusReport, GaleraStatus};
+use crate::model::transfer::ByteSize;
+use crate::output::age::format_duration;
+use crate::output::style::TextStyle;
+use crate::output::styled::{Column, Span, StyledText};
 
-/// Components, histories, state transfers, flow control, reach of the write-set cache.
-pub(super) fn galera(galera: &GaleraStatus, out: &mut Styled) {
+/// Writes the Galera section: components, state UUIDs, state transfers, flow control and the reach
+/// of the write-set cache.
+pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
     out.end_line();
-    let split = galera
+    let is_split_brain = galera
         .components
         .iter()
-        .filter(|component| component.primary)
+        .filter(|component| component.is_primary)
         .count()
         > 1;
+
     for component in &galera.components {
-        let others = component.others.iter().map(|other| {
+        let others = component.other_members.iter().map(|other| {
             let what = if galera.joiners.contains(&other.name) {
                 "joining"
             } else {
-                other.kind.name()
+                other.kind.description()
             };
             format!("{} ({what})", other.name)
         });
         let members: Vec<String> = component.members.iter().cloned().chain(others).collect();
-        let label = if component.primary && !split {
-            Label::Good
+        let label = if component.is_primary && !is_split_brain {
+            TextStyle::Good
         } else {
-            Label::Error
+            TextStyle::Error
         };
-        let name = if component.primary {
+        let name = if component.is_primary {
             "primary component"
         } else {
             "non-Primary"
         };
-        fact(out, name, label, &members.join(", "));
+        render_fact_line(out, name, label, &members.join(", "));
     }
-    if !galera.outside.is_empty() {
-        fact(
+
+    if !galera.pods_without_component.is_empty() {
+        render_fact_line(
             out,
             "in no component",
-            Label::Error,
-            &galera.outside.join(", "),
+            TextStyle::Error,
+            &galera.pods_without_component.join(", "),
         );
     }
+
     for uuid in galera.state_uuids() {
-        let zero = uuid.bytes().all(|byte| byte == b'0' || byte == b'-');
-        fact(
+        let is_zero = uuid.bytes().all(|byte| byte == b'0' || byte == b'-');
+        render_fact_line(
             out,
             "state UUID",
-            if zero { Label::Error } else { Label::Plain },
+            if is_zero {
+                TextStyle::Error
+            } else {
+                TextStyle::Plain
+            },
             uuid,
         );
     }
+
     for transfer in &galera.transfers {
-        fact(out, "state transfer", Label::Warning, &transfer.words());
+        render_fact_line(
+            out,
+            "state transfer",
+            TextStyle::Warning,
+            &transfer.describe(),
+        );
     }
+
     if let Some(fraction) = galera.paused_fraction {
-        let by = galera
+        let throttler = galera
             .throttled_by
             .as_ref()
             .map(|pod| format!("; {pod} requested most pauses"))
             .unwrap_or_default();
-        fact(
+        render_fact_line(
             out,
             "flow control",
-            Label::Plain,
-            &format!("writes paused {} of the time{by}", percent(fraction)),
+            TextStyle::Plain,
+            &format!(
+                "writes paused {} of the time{throttler}",
+                format_percent(fraction)
+            ),
         );
     }
+
     if let Some(reach) = &galera.gcache_reach {
         let text = format!(
             "the last {} write sets, from seqno {} on ({})",
-            reach.write_sets, reach.from, reach.pod
+            reach.write_set_count, reach.lowest_seqno, reach.pod
         );
-        fact(out, "gcache reach", Label::Plain, &text);
+        render_fact_line(out, "gcache reach", TextStyle::Plain, &text);
     }
 }
 
-/// A row per channel: a replica may have several.
-pub(super) fn replication(status: &Status, replication: &ReplicationStatus, out: &mut Styled) {
-    let columns =
-        ["REPLICA", "SOURCE", "IO", "SQL", "ERRANT"].map(|head| Column { head, yields: 0 });
-    let thread =
-        |runs: bool, word: &str| Span::new(if runs { Label::Plain } else { Label::Error }, word);
+/// Writes the table of replicas, with one row for each replication channel.
+pub(super) fn render_replication(
+    status: &ClusterStatusReport,
+    replication: &ReplicationStatus,
+    out: &mut StyledText,
+) {
+    let columns = ["REPLICA", "SOURCE", "IO", "SQL", "ERRANT"].map(|header| Column {
+        header,
+        drop_priority: 0,
+    });
+    let thread_cell = |is_running: bool, word: &str| {
+        Span::new(
+            if is_running {
+                TextStyle::Plain
+            } else {
+                TextStyle::Error
+            },
+            word,
+        )
+    };
+
     let mut rows = Vec::new();
     for replica in &replication.replicas {
         let server = status
@@ -98,74 +132,71 @@ pub(super) fn replication(status: &Status, replication: &ReplicationStatus, out:
             Some(errant) if errant.is_empty() => Span::plain("none"),
             Some(errant) => {
                 let texts: Vec<&str> = errant.iter().map(|errant| errant.text.as_str()).collect();
-                Span::new(Label::Error, texts.join(","))
+                Span::new(TextStyle::Error, texts.join(","))
             }
-            None => Span::new(Label::Warning, "?"),
+            None => Span::new(TextStyle::Warning, "?"),
         };
-        rows.extend(
-            server
-                .into_iter()
-                .flat_map(|server| &server.channels)
-                .map(|channel| {
-                    vec![
-                        Span::plain(&replica.pod),
-                        Span::plain(channel.source()),
-                        thread(channel.io_thread == "Yes", &channel.io_thread),
-                        thread(
-                            channel.sql_thread_running,
-                            if channel.sql_thread_running {
-                                "Yes"
-                            } else {
-                                "No"
-                            },
-                        ),
-                        errant.clone(),
-                    ]
-                }),
-        );
+        for channel in server.into_iter().flat_map(|server| &server.channels) {
+            let sql_state = if channel.is_sql_thread_running {
+                "Yes"
+            } else {
+                "No"
+            };
+            rows.push(vec![
+                Span::plain(&replica.pod),
+                Span::plain(channel.source_name()),
+                thread_cell(channel.io_thread == "Yes", &channel.io_thread),
+                thread_cell(channel.is_sql_thread_running, sql_state),
+                errant.clone(),
+            ]);
+        }
     }
+
     if !rows.is_empty() {
         out.end_line();
-        out.table(&columns, &rows);
+        out.push_table(&columns, &rows);
     }
 }
 
-/// The age of the last backup.
-pub(super) fn backup(status: &Status, out: &mut Styled) {
+/// Writes the age and location of the last backup.
+pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledText) {
     if status.galera.is_none() {
         out.end_line();
     }
+
     let Some(backup) = &status.last_backup else {
-        return fact(out, "last backup", Label::Plain, "none known");
+        return render_fact_line(out, "last backup", TextStyle::Plain, "none known");
     };
+
     let ago =
-        u64::try_from(status.taken.as_second() - backup.as_of.as_second()).unwrap_or_default();
+        u64::try_from(status.checked_at.as_second() - backup.as_of.as_second()).unwrap_or_default();
     let on = backup
-        .on
+        .host
         .as_ref()
         .map(|on| format!(" of {on}"))
         .unwrap_or_default();
     let size = backup
         .size_bytes
-        .map(|size| format!(", {}", Bytes(size)))
+        .map(|size| format!(", {}", ByteSize(size)))
         .unwrap_or_default();
-    fact(
+
+    render_fact_line(
         out,
         "last backup",
-        Label::Plain,
+        TextStyle::Plain,
         &format!(
             "{} ago: {}{on} ({}{size})",
-            duration(ago),
-            backup.place,
+            format_duration(ago),
+            backup.location,
             backup.method
         ),
     );
 }
 
-fn fact(out: &mut Styled, name: &str, label: Label, text: &str) {
-    out.hanging(
+fn render_fact_line(out: &mut StyledText, name: &str, label: TextStyle, text: &str) {
+    out.push_wrapped(
         vec![Span::new(label, format!("{name:<19}"))],
-        Label::Plain,
+        TextStyle::Plain,
         text,
     );
 }

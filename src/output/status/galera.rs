@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::transfer::TransferStatus;
-use crate::model::galera::{Apart, Component, Groups, Other, OtherMemberKind, donors};
+use crate::model::galera::{
+    Component, GaleraComponents, OtherMemberKind, OtherViewMember, UnattachedReason, donor_ordinals,
+};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::Transfer;
+use crate::model::transfer::StateTransfer;
 use crate::model::wsrep::{ClusterStatus, WsrepStatus};
 
 /// The Galera state of a cluster.
@@ -16,19 +18,23 @@ use crate::model::wsrep::{ClusterStatus, WsrepStatus};
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GaleraStatus {
-    /// Groups of members that are connected to each other. A healthy cluster has one, Primary, with all pods.
+    /// Groups of members that are connected to each other. A healthy cluster has one, Primary, with
+    /// all pods.
     pub components: Vec<ComponentStatus>,
-    /// Pods whose server is running and in no component.
-    pub outside: Vec<String>,
+    /// Pods whose server runs but is in no component.
+    #[serde(rename = "outside")]
+    pub pods_without_component: Vec<String>,
     pub donors: Vec<String>,
     pub joiners: Vec<String>,
     /// Running state transfers (SST), as far as their scripts are visible.
     pub transfers: Vec<TransferStatus>,
-    /// Fraction of time (0 to 1) that writes were paused since the last `FLUSH STATUS`: the highest of all members.
+    /// Fraction of time (0 to 1) that writes were paused since the last `FLUSH STATUS`: the highest
+    /// of all members.
     pub paused_fraction: Option<f64>,
     /// The member that has requested most pauses since its start, if any.
     pub throttled_by: Option<String>,
-    /// The write sets that a donor can send. A member that lacks only these joins by IST instead of an SST.
+    /// The write sets that a donor can send. A member that lacks only these joins by IST instead of
+    /// an SST.
     pub gcache_reach: Option<GcacheReach>,
 }
 
@@ -37,56 +43,65 @@ pub struct GaleraStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ComponentStatus {
-    pub primary: bool,
-    /// The state UUID. Zeros: the members never agreed on one.
+    #[serde(rename = "primary")]
+    pub is_primary: bool,
+    /// The state UUID of the component. All zeros if the members never agreed on one.
     pub state_uuid: String,
-    /// Pods that responded with exactly this view, including themselves.
+    /// The pods that report exactly this view, which includes themselves.
     pub members: Vec<String>,
-    /// Other members in their view: joiners, pods that do not respond, arbitrators, servers outside of the StatefulSet.
-    pub others: Vec<OtherMember>,
+    /// The other members in this view: joiners, pods that do not respond, arbitrators and servers
+    /// outside of the StatefulSet.
+    #[serde(rename = "others")]
+    pub other_members: Vec<OtherMember>,
 }
 
-/// A member in the view of others that does not report the same view.
+/// A member that others have in their view, but that does not report the same view itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OtherMember {
-    /// A pod of this StatefulSet, or `wsrep_node_name`.
+    /// The name of the pod or, if the member is not a pod of this StatefulSet, its
+    /// `wsrep_node_name`.
     pub name: String,
     pub address: String,
-    pub kind: OtherKind,
+    pub kind: OtherMemberKindStatus,
 }
 
-/// The kind of such a member.
+/// Why a member in the view of others does not report the same view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum OtherKind {
-    /// garbd: a vote without data.
+#[cfg_attr(test, schemars(rename = "OtherKind"))]
+pub enum OtherMemberKindStatus {
+    /// An arbitrator (garbd), which votes but has no data.
     Arbitrator,
     /// A pod whose server did not respond: a joiner, a hanging server, or one that has just ended.
     #[serde(rename = "silent")]
     Unresponsive,
     /// A pod whose server reports another view.
-    Elsewhere,
+    #[serde(rename = "elsewhere")]
+    InOtherComponent,
     /// Not a pod of this StatefulSet.
-    Stranger,
+    #[serde(rename = "stranger")]
+    OutsideStatefulSet,
 }
 
-/// The reach of the member that has the most write sets.
+/// The write sets in the gcache of the member that has cached the most.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GcacheReach {
     pub pod: String,
-    /// The lowest seqno that it can send.
-    pub from: String,
-    /// The number of write sets up to its own position.
-    pub write_sets: String,
+    /// The lowest seqno that the member can send by IST.
+    #[serde(rename = "from")]
+    pub lowest_seqno: String,
+    /// The number of cached write sets, up to the member's own position.
+    #[serde(rename = "writeSets")]
+    pub write_set_count: String,
 }
 
 /// `wsrep_cluster_status` as the server writes it.
-pub(super) fn cluster_status(status: &WsrepStatus) -> &str {
+pub(super) fn cluster_status_name(status: &WsrepStatus) -> &str {
     match &status.cluster_status {
         ClusterStatus::Primary => "Primary",
         ClusterStatus::NonPrimary => "non-Primary",
@@ -96,34 +111,37 @@ pub(super) fn cluster_status(status: &WsrepStatus) -> &str {
 }
 
 /// The members that send and receive state transfers.
-pub(super) struct Transfers {
+pub(super) struct TransferRoles {
     pub donors: BTreeSet<Ordinal>,
     pub joiners: BTreeSet<Ordinal>,
 }
 
-impl Transfers {
-    pub(super) fn of(seen: &Snapshot, groups: &Groups) -> Self {
+impl TransferRoles {
+    pub(super) fn from_snapshot(snapshot: &Snapshot, groups: &GaleraComponents) -> Self {
         Self {
-            donors: donors(seen),
-            joiners: groups.joiners(seen),
+            donors: donor_ordinals(snapshot),
+            joiners: groups.joiners(snapshot),
         }
     }
 }
 
 impl GaleraStatus {
-    pub(super) fn new(seen: &Snapshot, groups: &Groups) -> Self {
-        let transfers = Transfers::of(seen, groups);
-        let names = |ordinals: &BTreeSet<Ordinal>| {
+    pub(super) fn new(snapshot: &Snapshot, groups: &GaleraComponents) -> Self {
+        let transfers = TransferRoles::from_snapshot(snapshot, groups);
+        let pod_names = |ordinals: &BTreeSet<Ordinal>| {
             ordinals
                 .iter()
-                .map(|ordinal| seen.pod_name(*ordinal))
+                .map(|ordinal| snapshot.pod_name(*ordinal))
                 .collect()
         };
-        let outside = groups
-            .apart
-            .iter()
-            .filter(|(_, why)| matches!(why, Apart::Disconnected | Apart::NotGalera));
-        let answers: Vec<(Ordinal, &WsrepStatus)> = seen
+        let outside = groups.unattached.iter().filter(|(_, why)| {
+            matches!(
+                why,
+                UnattachedReason::Disconnected | UnattachedReason::NotGalera
+            )
+        });
+
+        let wsrep_statuses: Vec<(Ordinal, &WsrepStatus)> = snapshot
             .members
             .iter()
             .filter_map(|(ordinal, member)| {
@@ -133,39 +151,40 @@ impl GaleraStatus {
                 ))
             })
             .collect();
-        let flow = |of: fn(&WsrepStatus) -> f64| {
-            answers
+        let max_of_members = |get_value: fn(&WsrepStatus) -> f64| {
+            wsrep_statuses
                 .iter()
-                .map(|(_, status)| of(status))
+                .map(|(_, status)| get_value(status))
                 .reduce(f64::max)
         };
-        let throttling = answers
+        let throttling = wsrep_statuses
             .iter()
-            .filter(|(_, status)| status.flow_control.sent > 0);
+            .filter(|(_, status)| status.flow_control.pauses_sent > 0);
+
         Self {
             components: groups
                 .components
                 .iter()
-                .map(|component| ComponentStatus::new(seen, component))
+                .map(|component| ComponentStatus::new(snapshot, component))
                 .collect(),
-            outside: outside
-                .map(|(ordinal, _)| seen.pod_name(*ordinal))
+            pods_without_component: outside
+                .map(|(ordinal, _)| snapshot.pod_name(*ordinal))
                 .collect(),
-            donors: names(&transfers.donors),
-            joiners: names(&transfers.joiners),
-            transfers: Transfer::all(seen, groups)
+            donors: pod_names(&transfers.donors),
+            joiners: pod_names(&transfers.joiners),
+            transfers: StateTransfer::find_all(snapshot, groups)
                 .iter()
-                .map(|transfer| TransferStatus::new(seen, transfer))
+                .map(|transfer| TransferStatus::new(snapshot, transfer))
                 .collect(),
-            paused_fraction: flow(|status| status.flow_control.paused_fraction),
+            paused_fraction: max_of_members(|status| status.flow_control.paused_fraction),
             throttled_by: throttling
-                .max_by_key(|(_, status)| status.flow_control.sent)
-                .map(|(ordinal, _)| seen.pod_name(*ordinal)),
-            gcache_reach: gcache_reach(seen, &answers),
+                .max_by_key(|(_, status)| status.flow_control.pauses_sent)
+                .map(|(ordinal, _)| snapshot.pod_name(*ordinal)),
+            gcache_reach: largest_gcache_reach(snapshot, &wsrep_statuses),
         }
     }
 
-    /// Histories of all components.
+    /// The distinct state UUIDs of all components.
     pub(super) fn state_uuids(&self) -> BTreeSet<&str> {
         self.components
             .iter()
@@ -175,62 +194,72 @@ impl GaleraStatus {
 }
 
 impl ComponentStatus {
-    fn new(seen: &Snapshot, component: &Component) -> Self {
-        let other = |other: &Other| {
-            let (kind, pod) = match other.who {
-                OtherMemberKind::Arbitrator => (OtherKind::Arbitrator, None),
-                OtherMemberKind::Unresponsive(ordinal) => (OtherKind::Unresponsive, Some(ordinal)),
-                OtherMemberKind::Elsewhere(ordinal) => (OtherKind::Elsewhere, Some(ordinal)),
-                OtherMemberKind::Stranger => (OtherKind::Stranger, None),
+    fn new(snapshot: &Snapshot, component: &Component) -> Self {
+        let other = |other: &OtherViewMember| {
+            let (kind, pod) = match other.kind {
+                OtherMemberKind::Arbitrator => (OtherMemberKindStatus::Arbitrator, None),
+                OtherMemberKind::Unresponsive(ordinal) => {
+                    (OtherMemberKindStatus::Unresponsive, Some(ordinal))
+                }
+                OtherMemberKind::InOtherView(ordinal) => {
+                    (OtherMemberKindStatus::InOtherComponent, Some(ordinal))
+                }
+                OtherMemberKind::External => (OtherMemberKindStatus::OutsideStatefulSet, None),
             };
-            let name = pod.map_or_else(|| other.name.clone(), |ordinal| seen.pod_name(ordinal));
+            let name = pod.map_or_else(|| other.name.clone(), |ordinal| snapshot.pod_name(ordinal));
             OtherMember {
                 name,
                 address: other.address.clone(),
                 kind,
             }
         };
+
         Self {
-            primary: component.primary,
+            is_primary: component.is_primary,
             state_uuid: component.state_uuid.to_string(),
             members: component
                 .ordinals
                 .iter()
-                .map(|ordinal| seen.pod_name(*ordinal))
+                .map(|ordinal| snapshot.pod_name(*ordinal))
                 .collect(),
-            others: component.others.iter().map(other).collect(),
+            other_members: component.other_members.iter().map(other).collect(),
         }
     }
 
-    /// How many members it reports.
+    /// How many members the component reports.
     pub(super) fn size(&self) -> usize {
-        self.members.len() + self.others.len()
+        self.members.len() + self.other_members.len()
     }
 }
 
-impl OtherKind {
-    pub(super) const fn name(self) -> &'static str {
+impl OtherMemberKindStatus {
+    pub(super) const fn description(self) -> &'static str {
         match self {
             Self::Arbitrator => "arbitrator",
             Self::Unresponsive => "does not respond",
-            Self::Elsewhere => "reports another component",
-            Self::Stranger => "not a pod of this StatefulSet",
+            Self::InOtherComponent => "reports another component",
+            Self::OutsideStatefulSet => "not a pod of this StatefulSet",
         }
     }
 }
 
-fn gcache_reach(seen: &Snapshot, answers: &[(Ordinal, &WsrepStatus)]) -> Option<GcacheReach> {
-    let primary = answers
+fn largest_gcache_reach(
+    snapshot: &Snapshot,
+    wsrep_statuses: &[(Ordinal, &WsrepStatus)],
+) -> Option<GcacheReach> {
+    let primary = wsrep_statuses
         .iter()
         .filter(|(_, status)| status.cluster_status == ClusterStatus::Primary);
     let reach = primary.filter_map(|(ordinal, status)| {
-        let (from, last) = (status.cached_downto?, status.last_committed?);
+        let from = status.cached_downto?;
+        let last = status.last_committed?;
         Some(((last + 1).saturating_sub(from), from, *ordinal))
     });
+
     let (write_sets, from, ordinal) = reach.max_by_key(|(write_sets, ..)| *write_sets)?;
     Some(GcacheReach {
-        pod: seen.pod_name(ordinal),
-        from: from.to_string(),
-        write_sets: write_sets.to_string(),
+        pod: snapshot.pod_name(ordinal),
+        lowest_seqno: from.to_string(),
+        write_set_count: write_sets.to_string(),
     })
 }

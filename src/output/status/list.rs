@@ -1,200 +1,221 @@
-//! Several clusters, a row each.
+//! The status of several clusters, one row each.
 
 use serde::Serialize;
 
-use super::table::state_label;
-use super::unmade::of_objects;
-use super::{Status, Unseen};
-use crate::decide::State;
+use super::table::state_style;
+use super::without_stateful_set::mariadb_listing_error;
+use super::{ClusterStatusReport, UnreadFact};
+use crate::decide::ClusterState;
 use crate::decide::finding::Severity;
 use crate::failure::Exit;
 use crate::model::fact::Why;
-use crate::output::Screen;
-use crate::output::style::Label;
-use crate::output::styled::{Column, Span, Styled};
+use crate::output::CommandOutput;
+use crate::output::style::TextStyle;
+use crate::output::styled::{Column, Span, StyledText};
 
-const WORST_FIRST: [Exit; 3] = [Exit::Unhealthy, Exit::Forbidden, Exit::Unobserved];
+const EXITS_WORST_FIRST: [Exit; 3] = [Exit::Unhealthy, Exit::Forbidden, Exit::Unobserved];
 
 /// The state of all clusters that were checked.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StatusList {
-    /// The most severe first.
-    pub items: Vec<Status>,
-    /// Why other clusters may be missing.
-    pub unseen: Vec<Unseen>,
+    /// The clusters, the most severe first.
+    pub items: Vec<ClusterStatusReport>,
+    /// Why other clusters may be missing from the list.
+    #[serde(rename = "unseen")]
+    pub unread_facts: Vec<UnreadFact>,
 }
 
 impl StatusList {
-    /// The worst first, so that it is at the top of a list of hundreds.
+    /// Sorts the clusters with the worst first, so that it is at the top even of a list of
+    /// hundreds.
     #[must_use]
-    pub fn new(mut items: Vec<Status>) -> Self {
+    pub fn new(mut items: Vec<ClusterStatusReport>) -> Self {
         items.sort_by(|one, other| {
-            let place = |status: &Status| (rank(status.exit), severity(status.state));
-            let name = |status: &Status| (status.namespace.clone(), status.name.clone());
-            place(one)
-                .cmp(&place(other))
+            let sort_key =
+                |status: &ClusterStatusReport| (exit_rank(status.exit), state_rank(status.state));
+            let name =
+                |status: &ClusterStatusReport| (status.namespace.clone(), status.name.clone());
+            sort_key(one)
+                .cmp(&sort_key(other))
                 .then_with(|| name(one).cmp(&name(other)))
         });
+
         Self {
             items,
-            unseen: Vec::new(),
+            unread_facts: Vec::new(),
         }
     }
 
     /// Adds why `MariaDB` objects without a StatefulSet could not be listed.
     #[must_use]
-    pub fn unlisted(mut self, why: Option<&Why>) -> Self {
-        self.unseen.extend(why.map(of_objects));
+    pub fn with_listing_error(mut self, why: Option<&Why>) -> Self {
+        self.unread_facts.extend(why.map(mariadb_listing_error));
         self
     }
 
-    fn row(status: &Status) -> Vec<Span> {
+    fn table_row(status: &ClusterStatusReport) -> Vec<Span> {
         let ready = format!("{}/{}", status.ready_replicas, status.replicas);
         let all_ready = status.ready_replicas == status.replicas;
+
         vec![
             Span::plain(&status.namespace),
             Span::plain(&status.name),
             Span::plain(status.topology.name()),
             Span::new(
                 if all_ready {
-                    Label::Plain
+                    TextStyle::Plain
                 } else {
-                    Label::Warning
+                    TextStyle::Warning
                 },
                 ready,
             ),
-            Span::plain(status.primary()),
-            Span::new(state_label(status.state), status.state.name()),
-            findings(status),
+            Span::plain(status.primary_summary()),
+            Span::new(state_style(status.state), status.state.name()),
+            findings_cell(status),
         ]
     }
 
-    /// Notes about the check as a whole.
-    fn beside(&self, out: &mut Styled) {
+    /// Writes the notes below the table: a lost connection, clusters that have not settled, and
+    /// what could not be listed.
+    fn render_notes(&self, out: &mut StyledText) {
         if let Some((status, lost)) = self
             .items
             .iter()
-            .find_map(|status| Some((status, status.lost.as_ref()?)))
+            .find_map(|status| Some((status, status.connection_loss.as_ref()?)))
         {
             let clock = |at: jiff::Timestamp| at.strftime("%H:%M:%S UTC");
-            let (since, from) = (clock(lost.since), clock(status.taken));
+            let since = clock(lost.since);
+            let from = clock(status.checked_at);
             let text = format!(
                 "API server not reachable since {since}; this is the state of {from} ({})",
                 lost.message
             );
-            out.hanging(Vec::new(), Label::Error, &text);
+            out.push_wrapped(Vec::new(), TextStyle::Error, &text);
         }
+
         for status in &self.items {
-            let Some(settled) = status.settled.as_ref().filter(|settled| !settled.settled) else {
+            let Some(settled) = status
+                .stability
+                .as_ref()
+                .filter(|settled| !settled.is_settled)
+            else {
                 continue;
             };
-            let moved: Vec<&str> = settled
-                .moved
+            let reasons: Vec<&str> = settled
+                .changes
                 .iter()
-                .chain(&settled.unseen)
+                .chain(&settled.unread_facts)
                 .map(String::as_str)
                 .collect();
-            let place = vec![
-                Span::new(Label::Warning, "not settled"),
+            let prefix = vec![
+                Span::new(TextStyle::Warning, "not settled"),
                 Span::plain(format!(" {}/{}: ", status.namespace, status.name)),
             ];
-            out.hanging(place, Label::Plain, &moved.join("; "));
+            out.push_wrapped(prefix, TextStyle::Plain, &reasons.join("; "));
         }
-        for unseen in &self.unseen {
+
+        for unseen in &self.unread_facts {
             let text = format!(
                 "MariaDB objects without a StatefulSet could not be listed: {}",
                 unseen.message
             );
-            out.hanging(Vec::new(), Label::Faint, &text);
+            out.push_wrapped(Vec::new(), TextStyle::Faint, &text);
         }
     }
 }
 
-/// Of several exit codes, the worst is returned.
-fn rank(exit: Exit) -> usize {
-    WORST_FIRST
+/// The sort key of an exit code. The worst has the lowest rank.
+fn exit_rank(exit: Exit) -> usize {
+    EXITS_WORST_FIRST
         .iter()
         .position(|worse| *worse == exit)
-        .unwrap_or(WORST_FIRST.len())
+        .unwrap_or(EXITS_WORST_FIRST.len())
 }
 
-/// Clusters below `--fail-on` have one exit code and are not all alike.
-const fn severity(state: State) -> u8 {
+/// The sort key of a state, the worst first. It orders clusters below `--fail-on`, which all have
+/// the same exit code.
+const fn state_rank(state: ClusterState) -> u8 {
     match state {
-        State::Critical => 0,
-        State::Unknown => 1,
-        State::Degraded => 2,
-        State::Healthy => 3,
+        ClusterState::Critical => 0,
+        ClusterState::Unknown => 1,
+        ClusterState::Degraded => 2,
+        ClusterState::Healthy => 3,
     }
 }
 
-/// The worst code and how many more there are: `MDB211 +2`. Severity Info is left out.
-fn findings(status: &Status) -> Span {
-    let mut worth = status
+/// The FINDINGS cell: the worst code and how many more there are, such as `MDB211 +2`. Findings of
+/// severity Info are left out.
+fn findings_cell(status: &ClusterStatusReport) -> Span {
+    let mut notable = status
         .findings
         .iter()
         .filter(|finding| finding.severity > Severity::Info);
-    let Some(worst) = worth.next() else {
-        return Span::new(Label::Faint, "-");
+    let Some(worst) = notable.next() else {
+        return Span::new(TextStyle::Faint, "-");
     };
-    let text = match worth.count() {
+
+    let text = match notable.count() {
         0 => worst.code.clone(),
         more => format!("{} +{more}", worst.code),
     };
     Span::new(worst.severity.into(), text)
 }
 
-impl Screen for StatusList {
+impl CommandOutput for StatusList {
     const KIND: &'static str = "StatusList";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
+    fn render(&self, _wide: bool, out: &mut StyledText) {
         let columns = [
             Column {
-                head: "NAMESPACE",
-                yields: 0,
+                header: "NAMESPACE",
+                drop_priority: 0,
             },
             Column {
-                head: "NAME",
-                yields: 0,
+                header: "NAME",
+                drop_priority: 0,
             },
             Column {
-                head: "TOPOLOGY",
-                yields: 2,
+                header: "TOPOLOGY",
+                drop_priority: 2,
             },
             Column {
-                head: "READY",
-                yields: 0,
+                header: "READY",
+                drop_priority: 0,
             },
             Column {
-                head: "PRIMARY",
-                yields: 1,
+                header: "PRIMARY",
+                drop_priority: 1,
             },
             Column {
-                head: "VERDICT",
-                yields: 0,
+                header: "VERDICT",
+                drop_priority: 0,
             },
             Column {
-                head: "FINDINGS",
-                yields: 0,
+                header: "FINDINGS",
+                drop_priority: 0,
             },
         ];
-        out.table(
+
+        out.push_table(
             &columns,
-            &self.items.iter().map(Self::row).collect::<Vec<_>>(),
+            &self.items.iter().map(Self::table_row).collect::<Vec<_>>(),
         );
-        self.beside(out);
+        self.render_notes(out);
     }
 
-    fn names(&self) -> Vec<String> {
-        self.items.iter().flat_map(Screen::names).collect()
+    fn name_lines(&self) -> Vec<String> {
+        self.items
+            .iter()
+            .flat_map(CommandOutput::name_lines)
+            .collect()
     }
 
-    /// The worst of all.
-    fn exit(&self) -> Exit {
+    /// The worst exit code of all clusters.
+    fn exit_status(&self) -> Exit {
         let any = |exit| self.items.iter().any(|status| status.exit == exit);
-        WORST_FIRST
+        EXITS_WORST_FIRST
             .into_iter()
             .find(|exit| any(*exit))
             .unwrap_or(Exit::Ok)

@@ -3,13 +3,13 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::unknown::{Unknown, split};
+use super::unknown::{UnknownReason, split_fact};
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::Layout;
+use crate::model::kubernetes::PodLayout;
 use crate::model::manager::{Manager, Operator};
 use crate::model::operator::{ClusterMode, Condition, OperatorBackup, OperatorView};
 use crate::model::snapshot::Snapshot;
-use crate::output::age::age;
+use crate::output::age::format_age;
 
 /// What manages the StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -17,9 +17,9 @@ use crate::output::age::age;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ManagerStatus {
     pub kind: ManagerKind,
-    /// The chart that created the StatefulSet. `null`: no known chart.
+    /// The chart that created the StatefulSet. `null` if it is not a known chart.
     pub chart: Option<ChartStatus>,
-    /// The operator. `null`: there is none.
+    /// The operator that manages the cluster. `null` if there is none.
     pub operator: Option<OperatorStatus>,
 }
 
@@ -27,9 +27,9 @@ pub struct ManagerStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum ManagerKind {
-    /// mariadb-operator.
+    /// The cluster is managed by mariadb-operator.
     Operator,
-    /// Only Kubernetes: a chart, or a StatefulSet of your own.
+    /// Only Kubernetes manages the cluster: a chart, or a StatefulSet of your own.
     StatefulSet,
 }
 
@@ -42,7 +42,7 @@ pub struct ChartStatus {
     pub version: Option<String>,
 }
 
-/// mariadb-operator and its object.
+/// The state of mariadb-operator and of the cluster's `MariaDB` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -51,36 +51,44 @@ pub struct OperatorStatus {
     pub group: String,
     pub name: String,
     /// Whether the object owns the StatefulSet. If not, they only have the same name.
-    pub owns: bool,
-    /// The version of the running operator, by its Deployment.
+    #[serde(rename = "owns")]
+    pub owns_stateful_set: bool,
+    /// The version of the running operator, according to its Deployment.
     pub version: Option<String>,
     /// Why `version` is `null`.
-    pub version_unknown: Option<Unknown>,
-    /// What the object reports. It may differ from the state of the servers.
-    pub says: Option<OperatorWords>,
+    pub version_unknown: Option<UnknownReason>,
+    /// What the `MariaDB` object reports. It may differ from the state of the servers.
+    #[serde(rename = "says")]
+    pub reported: Option<OperatorObjectStatus>,
     /// Why `says` is `null`.
-    pub says_unknown: Option<Unknown>,
+    #[serde(rename = "saysUnknown")]
+    pub reported_unknown: Option<UnknownReason>,
     pub backups: Option<Vec<BackupStatus>>,
     /// Why `backups` is `null`.
-    pub backups_unknown: Option<Unknown>,
+    pub backups_unknown: Option<UnknownReason>,
 }
 
-/// The `MariaDB` object.
+/// What the `MariaDB` object reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct OperatorWords {
+#[cfg_attr(test, schemars(rename = "OperatorWords"))]
+pub struct OperatorObjectStatus {
     pub mode: OperatorMode,
-    /// `spec.replicas`.
+    /// The desired number of members (`spec.replicas`).
     pub replicas: u32,
-    pub suspended: bool,
-    /// `status.currentPrimary`.
+    #[serde(rename = "suspended")]
+    pub is_suspended: bool,
+    /// The primary according to the operator (`status.currentPrimary`).
     pub primary: Option<String>,
-    /// `primary.podIndex`: the desired primary.
-    pub wanted_primary_index: Option<u32>,
-    /// `galera.recovery.forceClusterBootstrapInPod`.
-    pub force_bootstrap_in: Option<String>,
-    /// The version of the operator that created the pods. The operator itself may be newer. `null`: unknown.
+    /// The ordinal of the desired primary (`primary.podIndex`).
+    #[serde(rename = "wantedPrimaryIndex")]
+    pub desired_primary_index: Option<u32>,
+    /// The pod in which a bootstrap is forced (`galera.recovery.forceClusterBootstrapInPod`).
+    #[serde(rename = "forceBootstrapIn")]
+    pub force_bootstrap_pod: Option<String>,
+    /// The version of the operator that created the pods. The running operator may be newer. `null`
+    /// if unknown.
     pub data_plane_version: Option<String>,
     pub conditions: Vec<ConditionStatus>,
 }
@@ -94,14 +102,15 @@ pub enum OperatorMode {
     Standalone,
 }
 
-/// A condition of the object.
+/// A condition of the `MariaDB` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConditionStatus {
     pub name: String,
-    /// The status. `null`: `Unknown`.
-    pub holds: Option<bool>,
+    /// Whether the condition is true. `null` if its status is `Unknown`.
+    #[serde(rename = "holds")]
+    pub is_true: Option<bool>,
     pub reason: String,
     pub message: String,
     pub since: Option<Timestamp>,
@@ -112,22 +121,25 @@ pub struct ConditionStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BackupStatus {
-    /// `Backup` or `PhysicalBackup`.
+    /// The kind of the object: `Backup` or `PhysicalBackup`.
     pub kind: String,
     pub name: String,
-    /// The cron schedule. `null`: it runs once.
+    /// The cron schedule. `null` if the object makes a single backup.
     pub schedule: Option<String>,
-    pub suspended: bool,
-    /// The last successful run, according to its jobs or its condition. The result was not verified.
+    #[serde(rename = "suspended")]
+    pub is_suspended: bool,
+    /// The time of the last successful run, according to the object's Jobs or its condition. The
+    /// backup itself was not verified.
     pub last_success: Option<Timestamp>,
-    /// Why the newest run failed. `null`: it did not fail.
-    pub failing: Option<String>,
+    /// Why the newest run failed. `null` if it did not fail.
+    #[serde(rename = "failing")]
+    pub last_failure: Option<String>,
 }
 
 impl ManagerStatus {
-    pub(super) fn new(seen: &Snapshot) -> Self {
-        let Layout { chart, .. } = &seen.objects.stateful_set.layout;
-        let manager = &seen.objects.manager;
+    pub(super) fn new(snapshot: &Snapshot) -> Self {
+        let PodLayout { chart, .. } = &snapshot.objects.stateful_set.layout;
+        let manager = &snapshot.objects.manager;
         Self {
             kind: if matches!(manager, Manager::Operator(_)) {
                 ManagerKind::Operator
@@ -142,8 +154,9 @@ impl ManagerStatus {
         }
     }
 
-    /// A line below the headline; `None` without operator and chart.
-    pub(super) fn words(&self, now: Timestamp) -> Option<String> {
+    /// The line below the headline that names the operator or the chart. `None` if there is
+    /// neither.
+    pub(super) fn summary_line(&self, now: Timestamp) -> Option<String> {
         let Some(operator) = &self.operator else {
             let chart = self.chart.as_ref()?;
             let version = chart
@@ -153,28 +166,35 @@ impl ManagerStatus {
                 .unwrap_or_default();
             return Some(format!("made by the Bitnami chart {}{version}", chart.name));
         };
-        if !operator.owns {
+
+        if !operator.owns_stateful_set {
             return Some(format!(
                 "not owned by the MariaDB object {} of the same name",
                 operator.name
             ));
         }
+
         let version = match (&operator.version, &operator.version_unknown) {
             (Some(version), _) => format!(" {version}"),
-            (None, Some(unknown)) if unknown.reason != Why::NotAsked.reason() => {
+            (None, Some(unknown)) if unknown.reason != Why::NotAsked.reason_code() => {
                 " (version ?)".to_owned()
             }
             (None, _) => String::new(),
         };
-        let suspended = if operator.says.as_ref().is_some_and(|says| says.suspended) {
+        let suspended = if operator
+            .reported
+            .as_ref()
+            .is_some_and(|reported| reported.is_suspended)
+        {
             ", suspended"
         } else {
             ""
         };
         let backup = operator
-            .last_backup(now)
+            .describe_last_backup(now)
             .map(|words| format!("; {words}"))
             .unwrap_or_default();
+
         Some(format!(
             "managed by mariadb-operator{version}{suspended}{backup}"
         ))
@@ -183,19 +203,20 @@ impl ManagerStatus {
 
 impl OperatorStatus {
     fn new(operator: &Operator) -> Self {
-        let (version, version_unknown) = split(&operator.version(), ToString::to_string);
-        let (says, says_unknown) = split(&operator.view, OperatorWords::new);
-        let (backups, backups_unknown) = split(&operator.backups, |backups| {
+        let (version, version_unknown) = split_fact(&operator.version(), ToString::to_string);
+        let (reported, reported_unknown) = split_fact(&operator.view, OperatorObjectStatus::new);
+        let (backups, backups_unknown) = split_fact(&operator.backups, |backups| {
             backups.iter().map(BackupStatus::new).collect::<Vec<_>>()
         });
+
         Self {
             group: operator.group.name().to_owned(),
             name: operator.name.clone(),
-            owns: operator.owns,
+            owns_stateful_set: operator.owns_stateful_set,
             version,
             version_unknown,
-            says,
-            says_unknown,
+            reported,
+            reported_unknown,
             backups,
             backups_unknown,
         }
@@ -203,41 +224,43 @@ impl OperatorStatus {
 }
 
 impl OperatorStatus {
-    /// Of an object without a StatefulSet: its backups were not read.
-    pub(super) fn of_unmade(view: &OperatorView) -> Self {
+    /// The status of a `MariaDB` object without a StatefulSet. Its backups were not read.
+    pub(super) fn without_stateful_set(view: &OperatorView) -> Self {
         Self::new(&Operator {
             group: view.group,
             name: view.name.clone(),
-            owns: true,
+            owns_stateful_set: true,
             view: Fact::Known(view.clone()),
             backups: Fact::Unknown(Why::NotAsked),
             deployments: Fact::Unknown(Why::NotAsked),
         })
     }
 
-    fn last_backup(&self, now: Timestamp) -> Option<String> {
+    fn describe_last_backup(&self, now: Timestamp) -> Option<String> {
         let backups = self.backups.as_ref()?;
         let newest = backups
             .iter()
             .filter_map(|backup| Some((backup.last_success?, &backup.name)))
             .max();
+
         Some(match newest {
-            Some((at, name)) => format!("last backup {} ago ({name})", age(at, now)),
+            Some((at, name)) => format!("last backup {} ago ({name})", format_age(at, now)),
             None if backups.is_empty() => "no Backup or PhysicalBackup".to_owned(),
             None => "no backup has succeeded yet".to_owned(),
         })
     }
 }
 
-impl OperatorWords {
+impl OperatorObjectStatus {
     fn new(view: &OperatorView) -> Self {
         let condition = |condition: &Condition| ConditionStatus {
             name: condition.name.clone(),
-            holds: condition.holds,
+            is_true: condition.status,
             reason: condition.reason.clone(),
             message: condition.message.clone(),
             since: condition.since,
         };
+
         Self {
             mode: match view.spec.mode {
                 ClusterMode::Galera => OperatorMode::Galera,
@@ -245,11 +268,11 @@ impl OperatorWords {
                 ClusterMode::Standalone => OperatorMode::Standalone,
             },
             replicas: view.spec.replicas,
-            suspended: view.spec.suspended,
+            is_suspended: view.spec.is_suspended,
             primary: view.status.current_primary.clone(),
-            wanted_primary_index: view.spec.primary_index.map(|index| index.0),
-            force_bootstrap_in: view.spec.force_bootstrap_in.clone(),
-            data_plane_version: view.data_plane().map(|version| version.to_string()),
+            desired_primary_index: view.spec.primary_index.map(|index| index.0),
+            force_bootstrap_pod: view.spec.force_bootstrap_pod.clone(),
+            data_plane_version: view.data_plane_version().map(|version| version.to_string()),
             conditions: view.status.conditions.iter().map(condition).collect(),
         }
     }
@@ -258,12 +281,12 @@ impl OperatorWords {
 impl BackupStatus {
     fn new(backup: &OperatorBackup) -> Self {
         Self {
-            kind: backup.kind.name().to_owned(),
+            kind: backup.kind.kind_name().to_owned(),
             name: backup.name.clone(),
             schedule: backup.schedule.clone(),
-            suspended: backup.suspended,
+            is_suspended: backup.is_suspended,
             last_success: backup.last_success(),
-            failing: backup.last_failure().map(|(_, why)| why),
+            last_failure: backup.last_failure().map(|(_, why)| why),
         }
     }
 }

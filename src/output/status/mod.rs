@@ -1,8 +1,7 @@
-//! One cluster: the document, made from a snapshot and its verdict.
+//! The `status` document of one cluster, built from a snapshot and its verdict.
 
 mod blocks;
 mod changes;
-mod followed;
 mod galera;
 mod list;
 mod manager;
@@ -13,41 +12,38 @@ mod table;
 mod tests;
 mod transfer;
 mod unknown;
-mod unmade;
+mod watch;
+mod without_stateful_set;
 
 use jiff::Timestamp;
 use serde::Serialize;
 
-pub use self::changes::changes;
-pub use self::followed::StatusHistory;
-use self::galera::Transfers;
-pub use self::galera::{ComponentStatus, GaleraStatus, GcacheReach, OtherKind, OtherMember};
+pub use self::changes::describe_changes;
+pub use self::galera::GaleraStatus;
+use self::galera::TransferRoles;
 pub use self::list::StatusList;
-pub use self::manager::{
-    BackupStatus, ChartStatus, ConditionStatus, ManagerKind, ManagerStatus, OperatorMode,
-    OperatorStatus, OperatorWords,
-};
+pub use self::manager::ManagerStatus;
 pub use self::pod::{PodStatus, Role};
-pub use self::replication::{ReplicaStatus, ReplicationStatus};
-pub use self::transfer::TransferStatus;
-pub use self::unknown::{Unknown, Unseen, split};
+pub use self::replication::ReplicationStatus;
+pub use self::unknown::{UnknownReason, UnreadFact, split_fact};
+pub use watch::StatusHistory;
 
-use super::Screen;
-use super::command_line::OwnFlags;
-use super::styled::Styled;
+use super::CommandOutput;
+use super::command_line::InheritedFlags;
+use super::styled::StyledText;
 use crate::decide;
 use crate::decide::finding::{Finding, Severity};
-use crate::decide::settled::Settlement;
-use crate::decide::{State, Verdict};
+use crate::decide::stability::CheckComparison;
+use crate::decide::{ClusterState, Verdict};
 use crate::failure::Exit;
 use crate::model::backup::LastBackup;
-use crate::model::fact::Lost;
-use crate::model::galera::Groups;
+use crate::model::fact::LostUpdates;
+use crate::model::galera::GaleraComponents;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology;
 
-/// The topology, by the reports of the servers.
+/// The topology of a cluster, according to its servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -87,82 +83,92 @@ impl TopologyStatus {
     }
 }
 
-/// The state of one cluster. The table shows this value.
+/// The state of one cluster. The table output shows the same data.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Status {
+#[cfg_attr(test, schemars(rename = "Status"))]
+pub struct ClusterStatusReport {
     /// When the check began.
-    pub taken: Timestamp,
+    #[serde(rename = "taken")]
+    pub checked_at: Timestamp,
     pub namespace: String,
     pub name: String,
     pub topology: TopologyStatus,
     pub manager: ManagerStatus,
-    pub state: State,
-    /// The verdict in one line, for people. The text may change.
+    pub state: ClusterState,
+    /// The verdict in one line, for display. The text may change between releases.
     pub headline: String,
     /// The exit code of this verdict.
     pub exit_code: u8,
-    /// `false`: there is only a `MariaDB` object, without a StatefulSet.
-    pub set_exists: bool,
+    /// Whether the StatefulSet exists. `false` if there is only a `MariaDB` object.
+    #[serde(rename = "setExists")]
+    pub has_stateful_set: bool,
     /// `spec.replicas` of the StatefulSet, or without one, of the `MariaDB` object.
     pub replicas: u32,
-    /// Pods of the StatefulSet that are Ready.
+    /// The number of pods of the StatefulSet that are Ready.
     pub ready_replicas: u32,
     /// The versions of the servers that responded, the lowest first. A healthy cluster has one.
     pub versions: Vec<String>,
-    /// The most severe first.
+    /// The findings, the most severe first.
     pub findings: Vec<FindingStatus>,
     /// The pods, by ordinal.
     pub pods: Vec<PodStatus>,
-    /// The Galera state. `null`: not a Galera cluster.
+    /// The Galera state. `null` if this is not a Galera cluster.
     pub galera: Option<GaleraStatus>,
-    /// The replication state. `null`: its servers do not replicate.
+    /// The replication state. `null` if the servers do not replicate.
     pub replication: Option<ReplicationStatus>,
-    /// The newest backup that is known to be complete: made by this program, or by mariadb-operator. `null`: none is known.
+    /// The newest backup of this plugin or of mariadb-operator that is known to be complete. `null`
+    /// if none is known.
     pub last_backup: Option<LastBackupStatus>,
-    pub unseen: Vec<Unseen>,
-    /// Only with `--watch`, while the API server does not respond: everything else is the last known state.
+    #[serde(rename = "unseen")]
+    pub unread_facts: Vec<UnreadFact>,
+    /// Present only with `--watch`, while the API server does not respond. All other fields then
+    /// show the last known state.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub lost: Option<LostStatus>,
-    /// Only with `--settled`.
+    #[serde(rename = "lost")]
+    pub connection_loss: Option<ConnectionLossStatus>,
+    /// Whether the state was the same in two checks. Present only with `--settled`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub settled: Option<SettledStatus>,
+    #[serde(rename = "settled")]
+    pub stability: Option<StabilityStatus>,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
 }
 
-/// The last backup.
+/// The last backup of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LastBackupStatus {
-    /// A local path, `pvc/NAME/FILE`, or an object of mariadb-operator.
-    pub place: String,
-    /// `user@host` of a local path.
-    pub on: Option<String>,
-    /// `logical` or `physical`.
+    /// The location of the backup: a local path, `pvc/NAME/FILE`, or an object of mariadb-operator.
+    #[serde(rename = "place")]
+    pub location: String,
+    /// For a local path: the `user@host` that has the file.
+    #[serde(rename = "on")]
+    pub host: Option<String>,
+    /// How the backup was made: `logical` or `physical`.
     pub method: &'static str,
-    /// The databases are as they were at this time.
+    /// The point in time of the data in the backup.
     pub as_of: Timestamp,
-    /// `null`: mariadb-operator does not report it.
+    /// The size of the backup. `null` for mariadb-operator, which does not report it.
     pub size_bytes: Option<u64>,
 }
 
 impl From<LastBackup> for LastBackupStatus {
     fn from(backup: LastBackup) -> Self {
         let LastBackup {
-            place,
-            on,
+            location,
+            local_host,
             method,
             as_of,
             size_bytes,
             ..
         } = backup;
         Self {
-            place,
-            on,
+            location,
+            host: local_host,
             method: method.name(),
             as_of,
             size_bytes,
@@ -170,61 +176,72 @@ impl From<LastBackup> for LastBackupStatus {
     }
 }
 
-/// Since when there are no updates, and why.
+/// Since when the API server cannot be reached, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct LostStatus {
+#[cfg_attr(test, schemars(rename = "LostStatus"))]
+pub struct ConnectionLossStatus {
     pub since: Timestamp,
     pub message: String,
 }
 
-/// The result of two checks.
+/// The comparison of two checks by `--settled`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct SettledStatus {
-    /// Both checks saw every required fact, and the same state.
-    pub settled: bool,
+#[cfg_attr(test, schemars(rename = "SettledStatus"))]
+pub struct StabilityStatus {
+    /// Whether both checks saw every required fact, and the same state.
+    #[serde(rename = "settled")]
+    pub is_settled: bool,
     /// When the first check began. The rest of the document is from the second one.
-    pub first: Timestamp,
+    #[serde(rename = "first")]
+    pub first_checked_at: Timestamp,
     /// What changed between the checks, or is changing.
-    pub moved: Vec<String>,
-    /// What could not be seen.
-    pub unseen: Vec<String>,
+    #[serde(rename = "moved")]
+    pub changes: Vec<String>,
+    /// The required facts that could not be read.
+    #[serde(rename = "unseen")]
+    pub unread_facts: Vec<String>,
 }
 
-/// A finding.
+/// A finding about the cluster, with its evidence and the commands to run next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FindingStatus {
-    /// A stable code, which `explain` explains.
+    /// The stable code of the finding. `kubectl mariadb explain CODE` explains it.
     pub code: String,
     pub severity: Severity,
     pub title: String,
-    /// One sentence about this cluster, for people. The text may change.
+    /// One sentence about this cluster, for display. The text may change between releases.
     pub summary: String,
-    /// The affected pods. Empty: the whole cluster.
+    /// The affected pods. Empty if the finding is about the whole cluster.
     pub pods: Vec<String>,
     pub evidence: Vec<EvidenceStatus>,
     /// Commands to run next, quoted for a POSIX shell.
-    pub next: Vec<String>,
-    /// Why a container does not start, from its log. Absent: the log shows no reason, or the finding is about something else.
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
+    /// Why a container does not start, from its log. Absent if the log shows no reason, or the
+    /// finding is about something else.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<ReasonStatus>,
+    pub reason: Option<StartFailureStatus>,
 }
 
 /// Why a container does not start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ReasonStatus {
-    /// A stable code, which `explain` explains. `null`: not a known cause.
+#[cfg_attr(test, schemars(rename = "ReasonStatus"))]
+pub struct StartFailureStatus {
+    /// The stable code of the cause, which `kubectl mariadb explain` explains. `null` if the cause
+    /// is not a known one.
     pub code: Option<String>,
     pub title: Option<String>,
-    /// The line of the log, without possible secrets.
-    pub log: String,
+    /// The line of the log that shows the cause, with possible secrets removed.
+    #[serde(rename = "log")]
+    pub log_line: String,
 }
 
 /// A fact and its source.
@@ -236,29 +253,32 @@ pub struct EvidenceStatus {
     pub value: String,
 }
 
-impl Status {
-    /// The document of one check. `fail_on`: findings of this severity or above set exit code 3.
+impl ClusterStatusReport {
+    /// Builds the document of one check. Findings with severity `fail_on` or higher set exit code
+    /// 3.
     #[must_use]
     pub fn new(
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         verdict: &Verdict,
         fail_on: Option<Severity>,
-        flags: &OwnFlags,
+        flags: &InheritedFlags,
     ) -> Self {
-        let topology = topology::Topology::of(seen);
-        let groups = Groups::of(seen);
-        let transfers = Transfers::of(seen, &groups);
+        let topology = topology::Topology::from_snapshot(snapshot);
+        let groups = GaleraComponents::from_snapshot(snapshot);
+        let transfers = TransferRoles::from_snapshot(snapshot, &groups);
         let pod = |(ordinal, member): (&Ordinal, &Member)| {
             PodStatus::new(
-                seen,
+                snapshot,
                 *ordinal,
                 member,
-                role(*ordinal, member, &topology, &transfers),
+                server_role(*ordinal, member, &topology, &transfers),
             )
         };
-        let gaps = decide::unobserved(seen);
-        let exit = decide::exit(&verdict.findings, &gaps, fail_on);
-        let mut versions: Vec<_> = seen
+
+        let gaps = decide::missing_facts(snapshot);
+        let exit = decide::verdict_exit_code(&verdict.findings, &gaps, fail_on);
+
+        let mut versions: Vec<_> = snapshot
             .members
             .values()
             .filter_map(|member| member.server.known().ok())
@@ -266,73 +286,79 @@ impl Status {
             .collect();
         versions.sort();
         versions.dedup();
-        let needed = gaps.needed.iter().map(|gap| Unseen::new(gap, true));
+
+        let needed = gaps.required.iter().map(|gap| UnreadFact::new(gap, true));
         Self {
-            taken: seen.taken,
-            namespace: seen.target.namespace.clone(),
-            name: seen.target.name.clone(),
+            checked_at: snapshot.taken_at,
+            namespace: snapshot.target.namespace.clone(),
+            name: snapshot.target.name.clone(),
             topology: (&topology).into(),
-            manager: ManagerStatus::new(seen),
+            manager: ManagerStatus::new(snapshot),
             state: verdict.state,
             headline: verdict.headline.clone(),
             exit_code: exit.code(),
-            set_exists: true,
-            replicas: seen.objects.stateful_set.replicas,
-            ready_replicas: ready(seen),
+            has_stateful_set: true,
+            replicas: snapshot.objects.stateful_set.replicas,
+            ready_replicas: count_ready_pods(snapshot),
             versions: versions.into_iter().map(ToString::to_string).collect(),
             findings: verdict
                 .findings
                 .iter()
-                .map(|finding| FindingStatus::new(finding, &seen.target, flags))
+                .map(|finding| FindingStatus::new(finding, &snapshot.target, flags))
                 .collect(),
-            pods: seen.members.iter().map(pod).collect(),
+            pods: snapshot.members.iter().map(pod).collect(),
             galera: (topology == topology::Topology::Galera)
-                .then(|| GaleraStatus::new(seen, &groups)),
+                .then(|| GaleraStatus::new(snapshot, &groups)),
             replication: match &topology {
                 topology::Topology::Replication { primary } => {
-                    Some(ReplicationStatus::new(seen, primary))
+                    Some(ReplicationStatus::new(snapshot, primary))
                 }
                 _ => None,
             },
-            last_backup: seen.last_backup().map(Into::into),
-            unseen: needed
-                .chain(gaps.extra.iter().map(|gap| Unseen::new(gap, false)))
+            last_backup: snapshot.last_backup().map(Into::into),
+            unread_facts: needed
+                .chain(gaps.optional.iter().map(|gap| UnreadFact::new(gap, false)))
                 .collect(),
-            lost: None,
-            settled: None,
+            connection_loss: None,
+            stability: None,
             exit,
         }
     }
 
-    /// The API server cannot be reached: without a worse verdict, the present state is unknown.
+    /// Records that the API server cannot be reached. The current state is then unknown, so exit
+    /// code 0 becomes 4.
     #[must_use]
-    pub fn lost(mut self, lost: Option<&Lost>) -> Self {
-        self.lost = lost.map(|lost| LostStatus {
+    pub fn with_connection_loss(mut self, lost: Option<&LostUpdates>) -> Self {
+        self.connection_loss = lost.map(|lost| ConnectionLossStatus {
             since: lost.since,
-            message: lost.why.clone(),
+            message: lost.reason.clone(),
         });
-        if self.lost.is_some() && self.exit == Exit::Ok {
+
+        if self.connection_loss.is_some() && self.exit == Exit::Ok {
             self.set_exit(Exit::Unobserved);
         }
         self
     }
 
-    /// Compares it with an earlier check: a verdict that does not hold for both is unknown.
+    /// Records the comparison with the `first` check. If the two checks disagree, exit code 0
+    /// becomes 4.
     #[must_use]
-    pub fn settled(mut self, first: &Snapshot, settlement: Settlement) -> Self {
-        let settled = settlement.is_settled();
-        let moved = settlement
-            .moved
+    pub fn with_stability(mut self, first: &Snapshot, settlement: CheckComparison) -> Self {
+        let is_settled = settlement.is_settled();
+        let changes = settlement
+            .changes
             .into_iter()
-            .chain(settlement.too_soon)
+            .chain(settlement.short_interval)
             .collect();
-        self.settled = Some(SettledStatus {
-            settled,
-            first: first.taken,
-            moved,
-            unseen: settlement.unseen,
+
+        self.stability = Some(StabilityStatus {
+            is_settled,
+            first_checked_at: first.taken_at,
+            changes,
+            unread_facts: settlement.unread_facts,
         });
-        if !settled && self.exit == Exit::Ok {
+
+        if !is_settled && self.exit == Exit::Ok {
             self.set_exit(Exit::Unobserved);
         }
         self
@@ -343,13 +369,14 @@ impl Status {
         self.exit_code = exit.code();
     }
 
-    /// The primary in a word: a pod, or how many members of the primary component responded.
-    fn primary(&self) -> String {
+    /// The PRIMARY column: the primary's pod or, for Galera, how many members of the primary
+    /// component responded.
+    fn primary_summary(&self) -> String {
         if let Some(galera) = &self.galera {
             let primary: Vec<_> = galera
                 .components
                 .iter()
-                .filter(|component| component.primary)
+                .filter(|component| component.is_primary)
                 .collect();
             return match primary[..] {
                 [] => "none".to_owned(),
@@ -357,6 +384,7 @@ impl Status {
                 _ => "split".to_owned(),
             };
         }
+
         match &self.replication {
             Some(ReplicationStatus {
                 primary: Some(primary),
@@ -366,27 +394,27 @@ impl Status {
                 outside_source: Some(_),
                 ..
             }) => "outside".to_owned(),
-            Some(replication) if !replication.several.is_empty() => "several".to_owned(),
+            Some(replication) if !replication.possible_primaries.is_empty() => "several".to_owned(),
             Some(_) => "?".to_owned(),
             None => "-".to_owned(),
         }
     }
 }
 
-fn ready(seen: &Snapshot) -> u32 {
-    let ready = seen
-        .expected()
-        .filter(|(_, member)| member.pod.as_ref().is_some_and(|pod| pod.ready))
+fn count_ready_pods(snapshot: &Snapshot) -> u32 {
+    let ready = snapshot
+        .expected_members()
+        .filter(|(_, member)| member.pod.as_ref().is_some_and(|pod| pod.is_ready))
         .count();
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
 
-/// The role of a server. A joiner does not respond to SQL: the other members name it.
-fn role(
+/// The role of a server. A joiner does not respond to SQL, so it is known from the other members.
+fn server_role(
     ordinal: Ordinal,
     member: &Member,
     topology: &topology::Topology,
-    transfers: &Transfers,
+    transfers: &TransferRoles,
 ) -> Option<Role> {
     if transfers.joiners.contains(&ordinal) {
         return Some(Role::Joiner);
@@ -394,25 +422,29 @@ fn role(
     if transfers.donors.contains(&ordinal) {
         return Some(Role::Donor);
     }
+
     let server = member.server.known().ok()?;
     match topology {
         topology::Topology::Galera => server
             .galera
             .as_ref()
-            .filter(|galera| galera.status.connected)
+            .filter(|galera| galera.status.is_connected)
             .map(|_| Role::Member),
-        topology::Topology::Replication { primary } => replication::role(ordinal, server, primary),
+        topology::Topology::Replication { primary } => {
+            replication::replication_role(ordinal, server, primary)
+        }
         topology::Topology::Single | topology::Topology::Independent => Some(Role::Single),
         topology::Topology::Unknown { .. } => None,
     }
 }
 
 impl FindingStatus {
-    fn new(finding: &Finding, target: &Target, flags: &OwnFlags) -> Self {
+    fn new(finding: &Finding, target: &Target, flags: &InheritedFlags) -> Self {
         let evidence = |evidence: &crate::decide::finding::Evidence| EvidenceStatus {
             source: evidence.source.clone(),
             value: evidence.value.clone(),
         };
+
         Self {
             code: finding.rule.code.to_owned(),
             severity: finding.rule.severity,
@@ -420,37 +452,40 @@ impl FindingStatus {
             summary: finding.summary.clone(),
             pods: finding.pods.clone(),
             evidence: finding.evidence.iter().map(evidence).collect(),
-            next: finding
-                .next
+            next_commands: finding
+                .next_commands
                 .iter()
-                .map(|command| flags.line(command, &target.namespace))
+                .map(|command| flags.format_command(command, &target.namespace))
                 .collect(),
-            reason: finding.reason.as_ref().map(|reason| ReasonStatus {
-                code: reason.rule.map(|rule| rule.code.to_owned()),
-                title: reason.rule.map(|rule| rule.title.to_owned()),
-                log: reason.line.clone(),
-            }),
+            reason: finding
+                .start_error
+                .as_ref()
+                .map(|reason| StartFailureStatus {
+                    code: reason.rule.map(|rule| rule.code.to_owned()),
+                    title: reason.rule.map(|rule| rule.title.to_owned()),
+                    log_line: reason.log_line.clone(),
+                }),
         }
     }
 }
 
-impl Screen for Status {
+impl CommandOutput for ClusterStatusReport {
     const KIND: &'static str = "Status";
 
-    fn screen(&self, wide: bool, out: &mut Styled) {
-        table::screen(self, wide, out);
+    fn render(&self, wide: bool, out: &mut StyledText) {
+        table::render_status(self, wide, out);
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         match &self.manager.operator {
-            Some(operator) if !self.set_exists => {
+            Some(operator) if !self.has_stateful_set => {
                 vec![format!("mariadb.{}/{}", operator.group, self.name)]
             }
             _ => vec![format!("statefulset.apps/{}", self.name)],
         }
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }

@@ -4,19 +4,19 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::replication::ChannelStatus;
-use super::unknown::{Unknown, split};
+use super::unknown::{UnknownReason, split_fact};
 use crate::model::disk::{Disk, StateFile};
 use crate::model::kubernetes::{Container, ContainerState, Pod};
 use crate::model::names::Ordinal;
-use crate::model::server::{Galera, Server};
+use crate::model::server::{GaleraState, Server};
 use crate::model::snapshot::{Member, Snapshot};
 
-/// The role of a server in its cluster, by SQL.
+/// The role of a server in its cluster, as determined by SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum Role {
-    /// Others replicate from it, and it has no source.
+    /// A server that others replicate from, and that has no source.
     Primary,
     Replica,
     /// A member of a Galera component, Primary or not.
@@ -25,7 +25,7 @@ pub enum Role {
     Donor,
     /// Receives a state transfer (SST or IST).
     Joiner,
-    /// Has neither a source nor replicas.
+    /// A server with neither a source nor replicas.
     Single,
 }
 
@@ -43,65 +43,69 @@ impl Role {
     }
 }
 
-/// One ordinal, by Kubernetes, its server and its files.
+/// One member of a cluster, as shown by Kubernetes, its server and its files.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PodStatus {
     pub name: String,
     pub ordinal: u32,
-    /// Whether the StatefulSet has this ordinal now.
-    pub wanted: bool,
+    /// Whether the StatefulSet currently includes this ordinal.
+    #[serde(rename = "wanted")]
+    pub is_desired: bool,
     /// Whether the pod exists.
     pub exists: bool,
-    /// `null`: unknown, or no role.
+    /// The role of the server. `null` if it is unknown, or the server has none.
     pub role: Option<Role>,
-    /// One or two words for people. The text may change.
+    /// The state in one or two words, for display. The text may change between releases.
     pub state: String,
-    /// The condition `Ready` of the pod.
-    pub ready: bool,
+    /// Whether the pod is Ready.
+    #[serde(rename = "ready")]
+    pub is_ready: bool,
     pub node: Option<String>,
     pub ip: Option<String>,
     pub image: Option<String>,
     pub revision: Option<String>,
     /// Restarts of the database container.
     pub restarts: Option<u32>,
-    pub created: Option<Timestamp>,
+    #[serde(rename = "created")]
+    pub created_at: Option<Timestamp>,
     pub server: Option<ServerStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub server_unknown: Option<Unknown>,
+    pub server_unknown: Option<UnknownReason>,
     pub files: Option<PodFilesStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub files_unknown: Option<Unknown>,
+    pub files_unknown: Option<UnknownReason>,
 }
 
 impl PodStatus {
     pub(super) fn new(
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         member: &Member,
         role: Option<Role>,
     ) -> Self {
         let pod = member.pod.as_ref();
-        let container = pod.and_then(|pod| database(seen, pod));
-        let (server, server_unknown) = split(&member.server, |server| {
-            ServerStatus::new(seen, ordinal, server)
+        let container = pod.and_then(|pod| database_container(snapshot, pod));
+        let (server, server_unknown) = split_fact(&member.server, |server| {
+            ServerStatus::new(snapshot, ordinal, server)
         });
-        let (files, files_unknown) = split(&member.files, |disk| PodFilesStatus::from(disk));
+        let (files, files_unknown) = split_fact(&member.files, |disk| PodFilesStatus::from(disk));
+
         Self {
-            name: seen.pod_name(ordinal),
+            name: snapshot.pod_name(ordinal),
             ordinal: ordinal.0,
-            wanted: seen.objects.stateful_set.wants(ordinal),
+            is_desired: snapshot.objects.stateful_set.includes_ordinal(ordinal),
             exists: pod.is_some(),
             role,
-            state: state(seen, member, role),
-            ready: pod.is_some_and(|pod| pod.ready),
+            state: member_state(snapshot, member, role),
+            is_ready: pod.is_some_and(|pod| pod.is_ready),
             node: pod.and_then(|pod| pod.node.clone()),
             ip: pod.and_then(|pod| pod.ip.clone()),
             image: container.map(|container| container.image.clone()),
             revision: pod.and_then(|pod| pod.revision.clone()),
-            restarts: container.map(|container| container.restarts),
-            created: pod.map(|pod| pod.created),
+            restarts: container.map(|container| container.restart_count),
+            created_at: pod.map(|pod| pod.created_at),
             server,
             server_unknown,
             files,
@@ -110,25 +114,29 @@ impl PodStatus {
     }
 }
 
-fn database<'a>(seen: &Snapshot, pod: &'a Pod) -> Option<&'a Container> {
+fn database_container<'a>(snapshot: &Snapshot, pod: &'a Pod) -> Option<&'a Container> {
     pod.containers
         .iter()
-        .find(|container| container.name == seen.objects.stateful_set.layout.container)
+        .find(|container| container.name == snapshot.objects.stateful_set.layout.server_container)
 }
 
-/// The state in a word or two: that of the server if it responded, else that of the pod.
-fn state(seen: &Snapshot, member: &Member, role: Option<Role>) -> String {
+/// The state of a member in a word or two: that of its server if it responded, otherwise that of
+/// its pod.
+fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> String {
     let Some(pod) = &member.pod else {
         return "no pod".to_owned();
     };
+
     if let Ok(server) = member.server.known() {
         return server_state(server);
     }
     if role == Some(Role::Joiner) {
         return "joining".to_owned();
     }
-    let before = pod.init_containers_before(&seen.objects.stateful_set.layout.container);
-    pod_state(pod, before, database(seen, pod))
+
+    let init_containers =
+        pod.init_containers_awaited_by(&snapshot.objects.stateful_set.layout.server_container);
+    pod_state(pod, init_containers, database_container(snapshot, pod))
 }
 
 fn server_state(server: &Server) -> String {
@@ -141,18 +149,19 @@ fn server_state(server: &Server) -> String {
             Other(text) => text.clone(),
         },
         None if server.channels.is_empty() && server.read_only => "read-only".to_owned(),
-        None if server.access.unwritable_by().is_some() => "read-only".to_owned(),
+        None if server.access.setting_blocking_writes().is_some() => "read-only".to_owned(),
         None if server.channels.is_empty() => "writable".to_owned(),
-        None => super::replication::state(&server.channels).to_owned(),
+        None => super::replication::replica_state(&server.channels).to_owned(),
     }
 }
 
-/// As `kubectl get pods` shows it.
-fn pod_state(pod: &Pod, before: &[Container], container: Option<&Container>) -> String {
-    if pod.deletion.is_some() {
+/// The state of a pod as `kubectl get pods` shows it.
+fn pod_state(pod: &Pod, init_containers: &[Container], container: Option<&Container>) -> String {
+    if pod.deletion_timestamp.is_some() {
         return "Terminating".to_owned();
     }
-    let stuck = |container: &Container| match &container.state {
+
+    let failure_reason = |container: &Container| match &container.state {
         ContainerState::Waiting { reason, .. } => Some(reason.clone()),
         ContainerState::Terminated(end) if end.exit_code != 0 || end.signal.is_some() => {
             Some(end.reason.clone())
@@ -161,9 +170,10 @@ fn pod_state(pod: &Pod, before: &[Container], container: Option<&Container>) -> 
         | ContainerState::Terminated(_)
         | ContainerState::Unreported => None,
     };
-    if let Some(reason) = before.iter().find_map(stuck) {
+    if let Some(reason) = init_containers.iter().find_map(failure_reason) {
         return format!("Init:{reason}");
     }
+
     match container.map(|container| &container.state) {
         Some(ContainerState::Waiting { reason, .. }) if !reason.is_empty() => reason.clone(),
         Some(ContainerState::Terminated(end)) => end.reason.clone(),
@@ -177,26 +187,28 @@ fn pod_state(pod: &Pod, before: &[Container], container: Option<&Container>) -> 
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServerStatus {
-    pub asked: Timestamp,
+    #[serde(rename = "asked")]
+    pub checked_at: Timestamp,
     /// The version number, for example `10.11.19`.
     pub version: String,
     /// The complete version text of the server.
     pub version_text: String,
     pub uptime_seconds: u64,
     pub server_id: u32,
-    /// `@@read_only`; it does not stop accounts with READ_ONLY ADMIN.
-    pub read_only: bool,
+    /// The value of `@@read_only`, which does not stop accounts with READ_ONLY ADMIN.
+    #[serde(rename = "readOnly")]
+    pub is_read_only: bool,
     pub gtid: GtidStatus,
-    /// `null`: Galera is not in use.
-    pub galera: Option<MemberStatus>,
-    /// Its replication channels.
+    /// The Galera state of the server. `null` if it does not use Galera.
+    pub galera: Option<GaleraMemberStatus>,
+    /// The replication channels of the server.
     pub channels: Vec<ChannelStatus>,
     pub replicas_connected: u32,
     pub connections: u32,
     pub connections_limit: u32,
 }
 
-/// The position variables of a server.
+/// The GTID position variables of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -211,24 +223,28 @@ pub struct GtidStatus {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct MemberStatus {
-    /// `wsrep_cluster_status`: `Primary`, `non-Primary`, `Disconnected`.
+#[cfg_attr(test, schemars(rename = "MemberStatus"))]
+pub struct GaleraMemberStatus {
+    /// The value of `wsrep_cluster_status`: `Primary`, `non-Primary` or `Disconnected`.
     pub cluster_status: String,
-    /// `wsrep_local_state_comment`.
+    /// The value of `wsrep_local_state_comment`, such as `Synced`.
     pub state_comment: String,
-    pub ready: bool,
-    pub connected: bool,
+    #[serde(rename = "ready")]
+    pub is_ready: bool,
+    #[serde(rename = "connected")]
+    pub is_connected: bool,
     pub cluster_size: u32,
     pub state_uuid: String,
-    /// `wsrep_last_committed`; `null`: none.
+    /// The last committed seqno (`wsrep_last_committed`). `null` if there is none.
     pub seqno: Option<String>,
     pub conf_id: Option<String>,
     pub receive_queue: String,
     pub send_queue: String,
     pub flow_control: FlowControlStatus,
-    /// `wsrep_local_cached_downto`: the lowest write set that it can send by IST.
+    /// The lowest write set that the member can send by IST (`wsrep_local_cached_downto`).
     pub cached_downto: Option<String>,
-    pub desync: bool,
+    #[serde(rename = "desync")]
+    pub is_desynced: bool,
     pub provider_version: String,
 }
 
@@ -237,49 +253,50 @@ pub struct MemberStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FlowControlStatus {
-    pub active: bool,
-    /// 0 to 1, since the last `FLUSH STATUS`.
+    #[serde(rename = "active")]
+    pub is_active: bool,
+    /// The fraction of time (0 to 1) that writes were paused since the last `FLUSH STATUS`.
     pub paused_fraction: f64,
     pub sent: String,
     pub received: String,
 }
 
 impl ServerStatus {
-    fn new(seen: &Snapshot, ordinal: Ordinal, server: &Server) -> Self {
+    fn new(snapshot: &Snapshot, ordinal: Ordinal, server: &Server) -> Self {
         Self {
-            asked: server.asked,
+            checked_at: server.queried_at,
             version: server.version.to_string(),
             version_text: server.version.text.clone(),
             uptime_seconds: server.uptime.as_secs(),
             server_id: server.server_id,
-            read_only: server.read_only,
+            is_read_only: server.read_only,
             gtid: GtidStatus {
                 binlog_pos: server.gtid.binlog_pos.to_string(),
                 slave_pos: server.gtid.slave_pos.to_string(),
                 current_pos: server.gtid.current_pos.to_string(),
                 binlog_state: server.gtid.binlog_state.to_string(),
             },
-            galera: server.galera.as_ref().map(MemberStatus::from),
+            galera: server.galera.as_ref().map(GaleraMemberStatus::from),
             channels: server
                 .channels
                 .iter()
-                .map(|channel| ChannelStatus::new(seen, ordinal, channel))
+                .map(|channel| ChannelStatus::new(snapshot, ordinal, channel))
                 .collect(),
             replicas_connected: server.replicas_connected,
-            connections: server.connections.now,
+            connections: server.connections.current,
             connections_limit: server.connections.limit,
         }
     }
 }
 
-impl From<&Galera> for MemberStatus {
-    fn from(galera: &Galera) -> Self {
+impl From<&GaleraState> for GaleraMemberStatus {
+    fn from(galera: &GaleraState) -> Self {
         let status = &galera.status;
         Self {
-            cluster_status: super::galera::cluster_status(status).to_owned(),
+            cluster_status: super::galera::cluster_status_name(status).to_owned(),
             state_comment: status.state_comment.clone(),
-            ready: status.ready,
-            connected: status.connected,
+            is_ready: status.is_ready,
+            is_connected: status.is_connected,
             cluster_size: status.cluster_size,
             state_uuid: status.cluster_state_uuid.to_string(),
             seqno: status.last_committed.map(|seqno| seqno.to_string()),
@@ -287,13 +304,13 @@ impl From<&Galera> for MemberStatus {
             receive_queue: status.recv_queue.to_string(),
             send_queue: status.send_queue.to_string(),
             flow_control: FlowControlStatus {
-                active: status.flow_control.active,
+                is_active: status.flow_control.is_active,
                 paused_fraction: status.flow_control.paused_fraction,
-                sent: status.flow_control.sent.to_string(),
-                received: status.flow_control.received.to_string(),
+                sent: status.flow_control.pauses_sent.to_string(),
+                received: status.flow_control.pauses_received.to_string(),
             },
             cached_downto: status.cached_downto.map(|seqno| seqno.to_string()),
-            desync: galera.desync || status.desync_count.is_some_and(|count| count > 0),
+            is_desynced: galera.desync || status.desync_count.is_some_and(|count| count > 0),
             provider_version: status.provider_version.clone(),
         }
     }
@@ -305,14 +322,16 @@ impl From<&Galera> for MemberStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "FilesStatus"))]
 pub struct PodFilesStatus {
-    pub asked: Timestamp,
+    #[serde(rename = "asked")]
+    pub checked_at: Timestamp,
     pub datadir: String,
-    pub initialised: bool,
+    #[serde(rename = "initialised")]
+    pub is_initialised: bool,
     /// The used part of the volume, as `df` reports it.
     pub volume_used_percent: u64,
     pub volume_used_bytes: String,
     pub volume_total_bytes: String,
-    /// The content of `grastate.dat`. `null`: it is missing, empty or damaged.
+    /// The content of `grastate.dat`. `null` if the file is missing, empty or damaged.
     pub grastate: Option<GrastateStatus>,
     /// Marks of a state transfer that is running or was interrupted.
     pub transfer_markers: Vec<String>,
@@ -320,13 +339,13 @@ pub struct PodFilesStatus {
     pub bootstrap_switches: Vec<String>,
 }
 
-/// `grastate.dat`.
+/// The content of `grastate.dat`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GrastateStatus {
     pub uuid: String,
-    /// `null`: -1, as always while the server is running.
+    /// The saved seqno. `null` stands for -1, which the file always has while the server runs.
     pub seqno: Option<String>,
     pub safe_to_bootstrap: Option<bool>,
 }
@@ -341,10 +360,11 @@ impl From<&Disk> for PodFilesStatus {
             }),
             StateFile::Absent | StateFile::Empty | StateFile::Malformed { .. } => None,
         };
+
         Self {
-            asked: disk.asked,
+            checked_at: disk.checked_at,
             datadir: disk.datadir.clone(),
-            initialised: disk.initialised,
+            is_initialised: disk.is_initialised,
             volume_used_percent: disk.space.used_percent(),
             volume_used_bytes: disk.space.used.to_string(),
             volume_total_bytes: disk.space.total.to_string(),

@@ -1,59 +1,62 @@
-//! The screen of one cluster.
+//! The text output of `status` for one cluster.
 
 use std::collections::BTreeMap;
 
 use super::pod::{PodStatus, ServerStatus};
-use super::{Role, Status, TopologyStatus, Unseen, blocks};
-use crate::decide::State;
+use super::{ClusterStatusReport, Role, TopologyStatus, UnreadFact, blocks};
+use crate::decide::ClusterState;
 use crate::decide::rules;
 use crate::model::fact::Why;
-use crate::output::age::{age, duration};
-use crate::output::style::Label;
-use crate::output::styled::{Column, Span, Styled};
+use crate::output::age::{format_age, format_duration};
+use crate::output::style::TextStyle;
+use crate::output::styled::{Column, Span, StyledText};
 
-/// From here on a volume's use is coloured.
+/// The usage of a volume, in percent, from which it is shown as a warning.
 const VOLUME_WARNING_PERCENT: u64 = 80;
 const VOLUME_ERROR_PERCENT: u64 = 95;
 
-pub(super) fn screen(status: &Status, wide: bool, out: &mut Styled) {
-    headline(status, out);
-    lost(status, out);
-    settled(status, out);
-    findings(status, out);
-    if status.set_exists {
+pub(super) fn render_status(status: &ClusterStatusReport, wide: bool, out: &mut StyledText) {
+    render_headline(status, out);
+    render_connection_loss(status, out);
+    render_stability(status, out);
+    render_findings(status, out);
+
+    if status.has_stateful_set {
         out.end_line();
-        pods(status, wide, out);
+        render_pod_table(status, wide, out);
     }
-    reasons(status, out);
+    render_unknown_reasons(status, out);
+
     if let Some(galera) = &status.galera {
-        blocks::galera(galera, out);
+        blocks::render_galera(galera, out);
     }
     if let Some(replication) = &status.replication {
-        blocks::replication(status, replication, out);
+        blocks::render_replication(status, replication, out);
     }
-    if status.set_exists {
-        blocks::backup(status, out);
+    if status.has_stateful_set {
+        blocks::render_last_backup(status, out);
     }
-    missing(status, out);
+    render_unread_optional_facts(status, out);
 }
 
-pub(super) const fn state_label(state: State) -> Label {
+pub(super) const fn state_style(state: ClusterState) -> TextStyle {
     match state {
-        State::Healthy => Label::Good,
-        State::Degraded | State::Unknown => Label::Warning,
-        State::Critical => Label::Error,
+        ClusterState::Healthy => TextStyle::Good,
+        ClusterState::Degraded | ClusterState::Unknown => TextStyle::Warning,
+        ClusterState::Critical => TextStyle::Error,
     }
 }
 
-fn headline(status: &Status, out: &mut Styled) {
+fn render_headline(status: &ClusterStatusReport, out: &mut StyledText) {
     let (state, rest) = status
         .headline
         .split_at(status.state.name().len().min(status.headline.len()));
-    out.hanging(
-        vec![Span::new(state_label(status.state), state)],
-        Label::Plain,
+    out.push_wrapped(
+        vec![Span::new(state_style(status.state), state)],
+        TextStyle::Plain,
         rest,
     );
+
     let versions = match &status.versions[..] {
         [] => String::new(),
         versions => format!(", MariaDB {}", versions.join(" and ")),
@@ -65,8 +68,8 @@ fn headline(status: &Status, out: &mut Styled) {
         TopologyStatus::Independent => "independent servers",
         TopologyStatus::Unknown => "topology unknown",
     };
-    let at = status.taken.strftime("%H:%M:%S UTC");
-    let what = if status.set_exists {
+    let at = status.checked_at.strftime("%H:%M:%S UTC");
+    let what = if status.has_stateful_set {
         format!(
             "{topology}{versions}, {}/{} ready",
             status.ready_replicas, status.replicas
@@ -74,121 +77,140 @@ fn headline(status: &Status, out: &mut Styled) {
     } else {
         format!("no StatefulSet, {} replicas requested", status.replicas)
     };
+
     let line = format!("{}/{}: {what} at {at}", status.namespace, status.name);
-    out.hanging(Vec::new(), Label::Faint, &line);
-    if let Some(manager) = status.manager.words(status.taken) {
-        out.hanging(Vec::new(), Label::Faint, &manager);
+    out.push_wrapped(Vec::new(), TextStyle::Faint, &line);
+    if let Some(manager) = status.manager.summary_line(status.checked_at) {
+        out.push_wrapped(Vec::new(), TextStyle::Faint, &manager);
     }
 }
 
-fn lost(status: &Status, out: &mut Styled) {
-    let Some(lost) = &status.lost else { return };
+fn render_connection_loss(status: &ClusterStatusReport, out: &mut StyledText) {
+    let Some(lost) = &status.connection_loss else {
+        return;
+    };
     let clock = |at: jiff::Timestamp| at.strftime("%H:%M:%S UTC");
     let text = format!(
         "API server not reachable since {}; this is the state of {} ({})",
         clock(lost.since),
-        clock(status.taken),
+        clock(status.checked_at),
         lost.message
     );
-    out.hanging(Vec::new(), Label::Error, &text);
+    out.push_wrapped(Vec::new(), TextStyle::Error, &text);
 }
 
-fn settled(status: &Status, out: &mut Styled) {
-    let Some(settled) = &status.settled else {
+fn render_stability(status: &ClusterStatusReport, out: &mut StyledText) {
+    let Some(settled) = &status.stability else {
         return;
     };
-    let between = format!(
+
+    let checks = format!(
         "two checks since {}",
-        settled.first.strftime("%H:%M:%S UTC")
+        settled.first_checked_at.strftime("%H:%M:%S UTC")
     );
-    if settled.settled {
-        out.hanging(
-            vec![Span::new(Label::Good, "settled")],
-            Label::Plain,
-            &format!(": {between} agree"),
+    if settled.is_settled {
+        out.push_wrapped(
+            vec![Span::new(TextStyle::Good, "settled")],
+            TextStyle::Plain,
+            &format!(": {checks} agree"),
         );
         return;
     }
-    out.hanging(
-        vec![Span::new(Label::Warning, "not settled")],
-        Label::Plain,
-        &format!(": {between} do not agree"),
+
+    out.push_wrapped(
+        vec![Span::new(TextStyle::Warning, "not settled")],
+        TextStyle::Plain,
+        &format!(": {checks} do not agree"),
     );
-    for reason in settled.moved.iter().chain(&settled.unseen) {
-        out.hanging(vec![Span::plain("  - ")], Label::Faint, reason);
+    for reason in settled.changes.iter().chain(&settled.unread_facts) {
+        out.push_wrapped(vec![Span::plain("  - ")], TextStyle::Faint, reason);
     }
 }
 
-fn findings(status: &Status, out: &mut Styled) {
+fn render_findings(status: &ClusterStatusReport, out: &mut StyledText) {
     for finding in status
         .findings
         .iter()
-        .filter(|finding| finding.code != rules::unseen::EXTRAS_UNREADABLE.code)
+        .filter(|finding| finding.code != rules::unreadable::EXTRAS_UNREADABLE.code)
     {
         out.end_line();
-        let label: Label = finding.severity.into();
-        let head = vec![
+        let label: TextStyle = finding.severity.into();
+        let prefix = vec![
             Span::new(label, finding.severity.name()),
             Span::plain(format!(" {}  ", finding.code)),
         ];
-        out.hanging(head, Label::Plain, &finding.summary);
+        out.push_wrapped(prefix, TextStyle::Plain, &finding.summary);
         for evidence in &finding.evidence {
-            out.hanging(
+            out.push_wrapped(
                 vec![Span::plain("  - ")],
-                Label::Faint,
+                TextStyle::Faint,
                 &format!("{}: {}", evidence.source, evidence.value),
             );
         }
-        for command in &finding.next {
-            out.plain("  → ").line(Label::Command, command);
+        for command in &finding.next_commands {
+            out.push_plain("  → ")
+                .push_line(TextStyle::Command, command);
         }
     }
 }
 
-/// A column of the pods' table and how to fill it.
-type Cell = fn(&Status, &PodStatus) -> Span;
+/// A function that computes one cell in the table of pods.
+type PodCellFn = fn(&ClusterStatusReport, &PodStatus) -> Span;
 
-fn pods(status: &Status, wide: bool, out: &mut Styled) {
-    let galera = status.topology == TopologyStatus::Galera;
-    let replicates = status.topology == TopologyStatus::Replication;
-    let column = |head, yields, cell: Cell| Some((Column { head, yields }, cell));
+fn render_pod_table(status: &ClusterStatusReport, wide: bool, out: &mut StyledText) {
+    let is_galera = status.topology == TopologyStatus::Galera;
+    let is_replication = status.topology == TopologyStatus::Replication;
+    let column = |header, drop_priority, cell: PodCellFn| {
+        Some((
+            Column {
+                header,
+                drop_priority,
+            },
+            cell,
+        ))
+    };
+
     let columns = [
         column("POD", 0, |_, pod| Span::plain(&pod.name)),
-        column("ROLE", 0, role),
-        column("STATE", 0, state),
-        if galera {
-            column("SEQNO", 0, seqno)
+        column("ROLE", 0, role_cell),
+        column("STATE", 0, state_cell),
+        if is_galera {
+            column("SEQNO", 0, seqno_cell)
         } else {
-            column("GTID", 0, gtid)
+            column("GTID", 0, gtid_cell)
         },
-        column("LAG", 0, lag).filter(|_| replicates),
-        // One version for all is in the line above.
+        column("LAG", 0, lag_cell).filter(|_| is_replication),
+        // If all servers have one version, the line above already shows it.
         column(
             "VERSION",
             if status.versions.len() > 1 { 0 } else { 5 },
-            version,
+            version_cell,
         ),
-        column("RESTARTS", 2, restarts),
-        column("VOLUME", 1, volume),
-        column("NODE", 4, |_, pod| text(pod.node.clone())),
+        column("RESTARTS", 2, restarts_cell),
+        column("VOLUME", 1, volume_cell),
+        column("NODE", 4, |_, pod| optional_cell(pod.node.clone())),
         column("AGE", 3, |status, pod| {
-            text(pod.created.map(|created| age(created, status.taken)))
+            optional_cell(
+                pod.created_at
+                    .map(|created| format_age(created, status.checked_at)),
+            )
         }),
-        column("IP", 0, |_, pod| text(pod.ip.clone())).filter(|_| wide),
-        column("IMAGE", 0, |_, pod| text(pod.image.clone())).filter(|_| wide),
-        column("REVISION", 0, |_, pod| text(pod.revision.clone())).filter(|_| wide),
-        column("GCACHE", 0, gcache).filter(|_| wide && galera),
-        column("PAUSED", 0, paused).filter(|_| wide && galera),
-        column("QUEUE", 0, queue).filter(|_| wide && galera),
-        column("CONNECTIONS", 0, connections).filter(|_| wide),
+        column("IP", 0, |_, pod| optional_cell(pod.ip.clone())).filter(|_| wide),
+        column("IMAGE", 0, |_, pod| optional_cell(pod.image.clone())).filter(|_| wide),
+        column("REVISION", 0, |_, pod| optional_cell(pod.revision.clone())).filter(|_| wide),
+        column("GCACHE", 0, gcache_cell).filter(|_| wide && is_galera),
+        column("PAUSED", 0, paused_cell).filter(|_| wide && is_galera),
+        column("QUEUE", 0, queue_cell).filter(|_| wide && is_galera),
+        column("CONNECTIONS", 0, connections_cell).filter(|_| wide),
     ];
-    let columns: Vec<(Column, Cell)> = columns.into_iter().flatten().collect();
+
+    let columns: Vec<(Column, PodCellFn)> = columns.into_iter().flatten().collect();
     let rows: Vec<Vec<Span>> = status
         .pods
         .iter()
         .map(|pod| columns.iter().map(|(_, cell)| cell(status, pod)).collect())
         .collect();
-    out.table(
+    out.push_table(
         &columns
             .iter()
             .map(|(column, _)| *column)
@@ -197,21 +219,22 @@ fn pods(status: &Status, wide: bool, out: &mut Styled) {
     );
 }
 
-/// `-`: there is none.
-fn text(value: Option<String>) -> Span {
-    value.map_or_else(|| Span::new(Label::Faint, "-"), Span::plain)
+/// A cell with `value`, or `-` if there is none.
+fn optional_cell(value: Option<String>) -> Span {
+    value.map_or_else(|| Span::new(TextStyle::Faint, "-"), Span::plain)
 }
 
-/// A value of the server; `?` if it could not be read, `-` if there is no server or no value.
-fn said(pod: &PodStatus, value: impl FnOnce(&ServerStatus) -> Option<String>) -> Span {
+/// A cell with a value of the pod's server: `?` if it could not be read, `-` if there is no server
+/// or no value.
+fn server_cell(pod: &PodStatus, value: impl FnOnce(&ServerStatus) -> Option<String>) -> Span {
     match &pod.server {
-        Some(server) => text(value(server)),
-        None if is_down(pod) => text(None),
-        None => Span::new(Label::Warning, "?"),
+        Some(server) => optional_cell(value(server)),
+        None if is_down(pod) => optional_cell(None),
+        None => Span::new(TextStyle::Warning, "?"),
     }
 }
 
-/// There is no server: no pod, or a container that does not run.
+/// Whether a member has no server, because its pod is missing or its container does not run.
 fn is_down(pod: &PodStatus) -> bool {
     !pod.exists
         || pod
@@ -220,31 +243,31 @@ fn is_down(pod: &PodStatus) -> bool {
             .is_some_and(|unknown| unknown.reason == "NotRunning")
 }
 
-fn role(_: &Status, pod: &PodStatus) -> Span {
+fn role_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     match pod.role {
-        Some(role @ (Role::Donor | Role::Joiner)) => Span::new(Label::Warning, role.name()),
+        Some(role @ (Role::Donor | Role::Joiner)) => Span::new(TextStyle::Warning, role.name()),
         Some(role) => Span::plain(role.name()),
-        None => said(pod, |_| None),
+        None => server_cell(pod, |_| None),
     }
 }
 
-fn state(_: &Status, pod: &PodStatus) -> Span {
+fn state_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     let good = ["Synced", "writable", "replicating"];
     let label = match &pod.server {
-        Some(_) if good.contains(&pod.state.as_str()) => Label::Good,
-        Some(server) if server.galera.is_none() && pod.state == "read-only" => Label::Plain,
-        _ => Label::Warning,
+        Some(_) if good.contains(&pod.state.as_str()) => TextStyle::Good,
+        Some(server) if server.galera.is_none() && pod.state == "read-only" => TextStyle::Plain,
+        _ => TextStyle::Warning,
     };
     Span::new(label, &pod.state)
 }
 
-fn seqno(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| server.galera.as_ref()?.seqno.clone())
+fn seqno_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| server.galera.as_ref()?.seqno.clone())
 }
 
-/// What a replica has applied, or what a primary has logged.
-fn gtid(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| {
+/// The GTID cell: what a replica has applied, or what a primary has logged.
+fn gtid_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| {
         let position = match (
             server.channels.is_empty(),
             server.gtid.binlog_pos.is_empty(),
@@ -257,50 +280,50 @@ fn gtid(_: &Status, pod: &PodStatus) -> Span {
     })
 }
 
-fn lag(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| {
+fn lag_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| {
         let lags: Option<Vec<u64>> = server
             .channels
             .iter()
             .map(|channel| channel.lag_seconds)
             .collect();
-        lags?.into_iter().max().map(duration)
+        lags?.into_iter().max().map(format_duration)
     })
 }
 
-fn version(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| Some(server.version.clone()))
+fn version_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| Some(server.version.clone()))
 }
 
-fn restarts(_: &Status, pod: &PodStatus) -> Span {
-    let label = if pod.restarts.is_some_and(|restarts| restarts > 0) {
-        Label::Warning
+fn restarts_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    let style = if pod.restarts.is_some_and(|restarts| restarts > 0) {
+        TextStyle::Warning
     } else {
-        Label::Plain
+        TextStyle::Plain
     };
     Span {
-        label,
-        ..text(pod.restarts.map(|restarts| restarts.to_string()))
+        style,
+        ..optional_cell(pod.restarts.map(|restarts| restarts.to_string()))
     }
 }
 
-fn volume(_: &Status, pod: &PodStatus) -> Span {
+fn volume_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     match pod.files.as_ref().map(|files| files.volume_used_percent) {
         Some(percent) => {
             let label = match percent {
-                VOLUME_ERROR_PERCENT.. => Label::Error,
-                VOLUME_WARNING_PERCENT.. => Label::Warning,
-                _ => Label::Plain,
+                VOLUME_ERROR_PERCENT.. => TextStyle::Error,
+                VOLUME_WARNING_PERCENT.. => TextStyle::Warning,
+                _ => TextStyle::Plain,
             };
             Span::new(label, format!("{percent}%"))
         }
-        None if is_down(pod) => text(None),
-        None => Span::new(Label::Warning, "?"),
+        None if is_down(pod) => optional_cell(None),
+        None => Span::new(TextStyle::Warning, "?"),
     }
 }
 
-fn gcache(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| {
+fn gcache_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| {
         server
             .galera
             .as_ref()?
@@ -310,17 +333,17 @@ fn gcache(_: &Status, pod: &PodStatus) -> Span {
     })
 }
 
-fn paused(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| {
+fn paused_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| {
         server
             .galera
             .as_ref()
-            .map(|galera| percent(galera.flow_control.paused_fraction))
+            .map(|galera| format_percent(galera.flow_control.paused_fraction))
     })
 }
 
-fn queue(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| {
+fn queue_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| {
         server
             .galera
             .as_ref()
@@ -328,8 +351,8 @@ fn queue(_: &Status, pod: &PodStatus) -> Span {
     })
 }
 
-fn connections(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| {
+fn connections_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_cell(pod, |server| {
         Some(format!(
             "{}/{}",
             server.connections, server.connections_limit
@@ -337,13 +360,13 @@ fn connections(_: &Status, pod: &PodStatus) -> Span {
     })
 }
 
-pub(super) fn percent(fraction: f64) -> String {
+pub(super) fn format_percent(fraction: f64) -> String {
     format!("{:.1}%", fraction * 100.0)
 }
 
-/// Why there are question marks: pods with the same reason share a line.
-fn reasons(status: &Status, out: &mut Styled) {
-    let mut pods: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+/// Explains the question marks in the table. Pods with the same reason share a line.
+fn render_unknown_reasons(status: &ClusterStatusReport, out: &mut StyledText) {
+    let mut pods_by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for pod in status.pods.iter().filter(|pod| !is_down(pod)) {
         let server = pod.server_unknown.as_ref().map(|unknown| &unknown.message);
         let files = pod.files_unknown.as_ref().map(|unknown| &unknown.message);
@@ -361,24 +384,26 @@ fn reasons(status: &Status, out: &mut Styled) {
             } else {
                 reason
             };
-            pods.entry(reason).or_default().push(&pod.name);
+            pods_by_reason.entry(reason).or_default().push(&pod.name);
         }
     }
-    for (reason, pods) in pods {
-        out.hanging(
-            vec![Span::new(Label::Warning, "? ")],
-            Label::Plain,
+
+    for (reason, pods) in pods_by_reason {
+        out.push_wrapped(
+            vec![Span::new(TextStyle::Warning, "? ")],
+            TextStyle::Plain,
             &format!("{}: {reason}", pods.join(", ")),
         );
     }
 }
 
-/// The last line: optional facts that could not be read, for lack of a permission or otherwise.
-fn missing(status: &Status, out: &mut Styled) {
-    let (forbidden, failed): (Vec<&Unseen>, Vec<&Unseen>) = status
-        .unseen
+/// Writes the last line: optional facts that could not be read, for lack of a permission or
+/// otherwise.
+fn render_unread_optional_facts(status: &ClusterStatusReport, out: &mut StyledText) {
+    let (forbidden, failed): (Vec<&UnreadFact>, Vec<&UnreadFact>) = status
+        .unread_facts
         .iter()
-        .filter(|unseen| !unseen.needed)
+        .filter(|unseen| !unseen.is_required)
         .partition(|unseen| unseen.reason == "Forbidden");
     let permissions: Vec<&str> = forbidden
         .iter()
@@ -388,6 +413,7 @@ fn missing(status: &Status, out: &mut Styled) {
         .iter()
         .map(|unseen| format!("{} ({})", unseen.fact, unseen.message))
         .collect();
+
     let mut parts = Vec::new();
     if !permissions.is_empty() {
         parts.push(format!("missing permissions: {}", permissions.join(", ")));
@@ -395,11 +421,12 @@ fn missing(status: &Status, out: &mut Styled) {
     if !failed.is_empty() {
         parts.push(format!("could not be read: {}", failed.join(", ")));
     }
+
     if !parts.is_empty() {
         out.end_line();
-        out.hanging(
+        out.push_wrapped(
             Vec::new(),
-            Label::Faint,
+            TextStyle::Faint,
             &format!("{}; the verdict does not depend on this", parts.join("; ")),
         );
     }

@@ -1,62 +1,67 @@
-//! The screens of healthy and broken clusters, as users see them.
+//! The text output of `status` for healthy and broken clusters, as users see it.
 
 use insta::assert_snapshot;
 use jiff::Timestamp;
 
-use super::{Status, StatusList};
-use crate::cli::global::{Colour, ConnectionArgs, Format, Output};
+use super::{ClusterStatusReport, StatusList};
+use crate::cli::global::{ColourMode, ConnectionArgs, OutputArgs, OutputFormat};
+use crate::decide::compute_verdict;
 use crate::decide::finding::Severity;
-use crate::decide::verdict;
 use crate::failure::Exit;
-use crate::model::disk::{Copying, TransferSide};
-use crate::model::fact::{Fact, Obstacle, Why};
-use crate::model::kubernetes::{ContainerEnd, ContainerState};
+use crate::model::disk::{SstProcess, TransferSide};
+use crate::model::fact::{Fact, SqlObstacle, Why};
+use crate::model::kubernetes::{ContainerState, ContainerTermination};
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThread, ServerError};
+use crate::model::replica::{IoThreadState, ServerError};
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    files_of, galera_of, gtids, healthy_galera, healthy_replication, noon, server, server_of,
-    silence, single, snapshot,
+    galera_state_mut, gtid_variables, healthy_galera, healthy_replication, make_unresponsive,
+    member_files_mut, noon, server_report_mut, single_server_snapshot, snapshot_from_servers,
+    writable_server,
 };
 use crate::model::wsrep::{ClusterStatus, LocalState};
-use crate::output::command_line::OwnFlags;
-use crate::output::{Printer, Screen, schema};
+use crate::output::command_line::InheritedFlags;
+use crate::output::{CommandOutput, Printer, schema};
 use crate::process::Process;
 
-fn status(seen: &Snapshot) -> Status {
+fn status_of(snapshot: &Snapshot) -> ClusterStatusReport {
     let connection = ConnectionArgs {
         namespace: Some("shop".to_owned()),
         ..ConnectionArgs::default()
     };
-    Status::new(
-        seen,
-        &verdict(seen),
+    ClusterStatusReport::new(
+        snapshot,
+        &compute_verdict(snapshot),
         Some(Severity::Error),
-        &OwnFlags::new(&connection, None, false),
+        &InheritedFlags::new(&connection, None, false),
     )
 }
 
-/// What a terminal of 80 columns shows.
-fn print<S: Screen>(answer: &S, format: Format, color: Colour) -> String {
+fn print_at_80_columns<S: CommandOutput>(
+    output: &S,
+    format: OutputFormat,
+    color: ColourMode,
+) -> String {
     let (mut process, captured) = Process::captured(Vec::<String>::new(), Timestamp::UNIX_EPOCH);
     process.terminal.width = Some(80);
     let exit = Printer::new(
         &mut process,
-        Output {
+        OutputArgs {
             format,
             no_headers: false,
             color,
         },
     )
-    .show(answer);
-    assert_eq!(exit, answer.exit());
+    .print_result(output);
+    assert_eq!(exit, output.exit_status());
     captured.stdout()
 }
 
-/// The screen at 80 columns; the exit code first.
-fn screen(seen: &Snapshot) -> String {
-    let status = status(seen);
-    let text = print(&status, Format::Table, Colour::Auto);
+/// The exit code and the text output at 80 columns. Also asserts that the lines fit, and that the
+/// document matches its schema.
+fn checked_text_output(snapshot: &Snapshot) -> String {
+    let status = status_of(snapshot);
+    let text = print_at_80_columns(&status, OutputFormat::Table, ColourMode::Auto);
     for line in text.lines().filter(|line| !line.contains('→')) {
         assert!(
             line.chars().count() <= 80,
@@ -64,16 +69,21 @@ fn screen(seen: &Snapshot) -> String {
             line.chars().count()
         );
     }
-    schema::check(&print(&status, Format::Jsonl, Colour::Auto));
+
+    schema::assert_matches_schema(&print_at_80_columns(
+        &status,
+        OutputFormat::Jsonl,
+        ColourMode::Auto,
+    ));
     format!("exit code {}\n{text}", status.exit_code)
 }
 
-fn age(seen: &mut Snapshot) {
-    for (ordinal, member) in &mut seen.members {
+fn backdate_pods(snapshot: &mut Snapshot) {
+    for (ordinal, member) in &mut snapshot.members {
         let days = 24 * (i64::from(ordinal.0) * 9 + 3);
         let hours = jiff::SignedDuration::from_hours(days + 4);
         if let Some(pod) = &mut member.pod {
-            pod.created = noon() - hours;
+            pod.created_at = noon() - hours;
         }
     }
 }
@@ -81,42 +91,51 @@ fn age(seen: &mut Snapshot) {
 #[test]
 fn healthy_clusters() {
     let mut galera = healthy_galera();
-    age(&mut galera);
-    assert_snapshot!("healthy_galera", screen(&galera));
+    backdate_pods(&mut galera);
+    assert_snapshot!("healthy_galera", checked_text_output(&galera));
     assert_snapshot!(
         "healthy_galera_wide",
-        print(&status(&galera), Format::Wide, Colour::Auto)
+        print_at_80_columns(&status_of(&galera), OutputFormat::Wide, ColourMode::Auto)
     );
+
     let mut replication = healthy_replication();
-    age(&mut replication);
-    assert_snapshot!("healthy_replication", screen(&replication));
+    backdate_pods(&mut replication);
+    assert_snapshot!("healthy_replication", checked_text_output(&replication));
     assert_snapshot!(
         "healthy_replication_wide",
-        print(&status(&replication), Format::Wide, Colour::Auto)
+        print_at_80_columns(
+            &status_of(&replication),
+            OutputFormat::Wide,
+            ColourMode::Auto
+        )
     );
-    assert_snapshot!("healthy_single", screen(&single()));
+    assert_snapshot!(
+        "healthy_single",
+        checked_text_output(&single_server_snapshot())
+    );
 }
 
-/// A member in CrashLoopBackOff: Kubernetes reports it, and its server cannot respond.
-fn crash(seen: &mut Snapshot, ordinal: u32) {
-    let member = seen.members.get_mut(&Ordinal(ordinal)).unwrap();
+/// Puts a member into CrashLoopBackOff: Kubernetes reports it, and its server cannot respond.
+fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
+    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
     let pod = member.pod.as_mut().unwrap();
-    pod.ready = false;
-    pod.containers[0].ready = false;
-    pod.containers[0].restarts = 17;
+    pod.is_ready = false;
+    pod.containers[0].is_ready = false;
+    pod.containers[0].restart_count = 17;
     let message = "back-off 5m0s restarting failed container".to_owned();
     pod.containers[0].state = ContainerState::Waiting {
         reason: "CrashLoopBackOff".to_owned(),
         message,
     };
-    let end = ContainerEnd {
+    let end = ContainerTermination {
         exit_code: 1,
         signal: None,
         reason: "Error".to_owned(),
-        started: None,
-        at: Some(noon()),
+        started_at: None,
+        finished_at: Some(noon()),
     };
-    pod.containers[0].last_end = Some(end);
+    pod.containers[0].last_termination = Some(end);
+
     let why = || Why::NotRunning("the container waits: CrashLoopBackOff".to_owned());
     member.server = Fact::Unknown(why());
     member.files = Fact::Unknown(why());
@@ -124,96 +143,105 @@ fn crash(seen: &mut Snapshot, ordinal: u32) {
 
 #[test]
 fn a_pod_that_does_not_respond() {
-    let mut seen = healthy_galera();
-    silence(&mut seen, 2);
-    seen.members.get_mut(&Ordinal(2)).unwrap().files =
+    let mut snapshot = healthy_galera();
+    make_unresponsive(&mut snapshot, 2);
+    snapshot.members.get_mut(&Ordinal(2)).unwrap().files =
         Fact::Unknown(Why::TimedOut(std::time::Duration::from_secs(3)));
-    seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
-    seen.objects.events = Fact::Unknown(Why::Forbidden("list events in namespace shop".to_owned()));
-    assert_snapshot!("silent_pod", screen(&seen));
+    snapshot.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
+    snapshot.objects.events =
+        Fact::Unknown(Why::Forbidden("list events in namespace shop".to_owned()));
+    assert_snapshot!("silent_pod", checked_text_output(&snapshot));
 }
 
 #[test]
 fn a_member_that_crashes() {
-    let mut seen = healthy_galera();
-    crash(&mut seen, 1);
+    let mut snapshot = healthy_galera();
+    put_in_crash_loop(&mut snapshot, 1);
     for ordinal in [0, 2] {
-        galera_of(&mut seen, ordinal)
+        galera_state_mut(&mut snapshot, ordinal)
             .view
             .retain(|row| row.name != "db-1");
-        galera_of(&mut seen, ordinal).status.cluster_size = 2;
+        galera_state_mut(&mut snapshot, ordinal).status.cluster_size = 2;
     }
-    assert_snapshot!("crash_loop", screen(&seen));
+    assert_snapshot!("crash_loop", checked_text_output(&snapshot));
 }
 
 #[test]
 fn a_network_partition() {
-    let mut seen = healthy_galera();
-    let view = |seen: &mut Snapshot, ordinal: u32, keep: &[&str]| {
-        let galera = galera_of(seen, ordinal);
+    let mut snapshot = healthy_galera();
+    let view = |snapshot: &mut Snapshot, ordinal: u32, keep: &[&str]| {
+        let galera = galera_state_mut(snapshot, ordinal);
         galera.view.retain(|row| keep.contains(&row.name.as_str()));
     };
-    view(&mut seen, 0, &["db-0", "db-1"]);
-    view(&mut seen, 1, &["db-0", "db-1"]);
-    let cut = &mut galera_of(&mut seen, 2).status;
-    cut.cluster_status = ClusterStatus::NonPrimary;
-    cut.local_state = LocalState::Initialized;
-    cut.state_comment = "Initialized".to_owned();
-    cut.ready = false;
-    cut.conf_id = None;
-    cut.incoming_addresses = vec!["127.0.0.13:3306".to_owned()];
-    assert_snapshot!("partition", screen(&seen));
+
+    view(&mut snapshot, 0, &["db-0", "db-1"]);
+    view(&mut snapshot, 1, &["db-0", "db-1"]);
+    let isolated = &mut galera_state_mut(&mut snapshot, 2).status;
+    isolated.cluster_status = ClusterStatus::NonPrimary;
+    isolated.local_state = LocalState::Initialized;
+    isolated.state_comment = "Initialized".to_owned();
+    isolated.is_ready = false;
+    isolated.conf_id = None;
+    isolated.incoming_addresses = vec!["127.0.0.13:3306".to_owned()];
+    assert_snapshot!("partition", checked_text_output(&snapshot));
 }
 
 #[test]
 fn a_state_transfer() {
-    let mut seen = healthy_galera();
-    let donor = &mut galera_of(&mut seen, 0).status;
+    let mut snapshot = healthy_galera();
+    let donor = &mut galera_state_mut(&mut snapshot, 0).status;
     donor.local_state = LocalState::DonorDesynced;
     donor.state_comment = "Donor/Desynced".to_owned();
     let message = "the server listens on no socket yet".to_owned();
-    let joiner = seen.members.get_mut(&Ordinal(2)).unwrap();
+    let joiner = snapshot.members.get_mut(&Ordinal(2)).unwrap();
     joiner.server = Fact::Unknown(Why::NoSql {
-        obstacle: Obstacle::NoSocket,
+        obstacle: SqlObstacle::NoSocket,
         message,
     });
-    joiner.pod.as_mut().unwrap().ready = false;
-    files_of(&mut seen, 2).transfer_markers = vec!["sst_in_progress".to_owned()];
-    assert_snapshot!("state_transfer", screen(&seen));
+    joiner.pod.as_mut().unwrap().is_ready = false;
+    member_files_mut(&mut snapshot, 2).transfer_markers = vec!["sst_in_progress".to_owned()];
+    assert_snapshot!("state_transfer", checked_text_output(&snapshot));
+
     let copying = |side, peer: Option<&str>, mib: u64| {
-        let (method, peer, bytes) = (
-            "mariabackup".to_owned(),
-            peer.map(str::to_owned),
-            Some(mib << 20),
-        );
-        Some(Copying {
+        let method = "mariabackup".to_owned();
+        let peer = peer.map(str::to_owned);
+        let bytes = Some(mib << 20);
+        Some(SstProcess {
             side,
             method,
-            seconds: 20,
+            elapsed_seconds: 20,
             peer,
             bytes,
         })
     };
-    files_of(&mut seen, 2).copying = copying(TransferSide::Joiner, None, 45);
-    let transfer = |seen: &Snapshot| {
-        let status = status(seen);
-        schema::check(&print(&status, Format::Json, Colour::Auto));
+
+    member_files_mut(&mut snapshot, 2).sst_process = copying(TransferSide::Joiner, None, 45);
+    let transfer = |snapshot: &Snapshot| {
+        let status = status_of(snapshot);
+        schema::assert_matches_schema(&print_at_80_columns(
+            &status,
+            OutputFormat::Json,
+            ColourMode::Auto,
+        ));
         let [transfer] = &status.galera.as_ref().unwrap().transfers[..] else {
             panic!("one transfer")
         };
         (
-            transfer.words(),
+            transfer.describe(),
             serde_json::to_string_pretty(transfer).unwrap(),
         )
     };
-    let (words, json) = transfer(&seen);
+
+    let (words, json) = transfer(&snapshot);
     assert_eq!(
         words,
         "db-0 → db-2 by mariabackup: 45 MiB in 20s, 2.2 MiB/s"
     );
     assert_snapshot!("state_transfer_unknown_size", json);
-    files_of(&mut seen, 0).copying = copying(TransferSide::Donor, Some("db-2.db.shop"), 1900);
-    let (words, json) = transfer(&seen);
+
+    member_files_mut(&mut snapshot, 0).sst_process =
+        copying(TransferSide::Donor, Some("db-2.db.shop"), 1900);
+    let (words, json) = transfer(&snapshot);
     assert_eq!(
         words,
         "db-0 → db-2 by mariabackup: 45 MiB of about 1.8 GiB in 20s, 2.2 MiB/s, at least 13m left"
@@ -223,76 +251,84 @@ fn a_state_transfer() {
 
 #[test]
 fn replicas_in_trouble() {
-    let mut seen = healthy_replication();
+    let mut snapshot = healthy_replication();
     let text = "Could not execute Write_rows_v1 event on table shop.orders; Duplicate entry '4711' for key 'PRIMARY', \
                 Error_code: 1062; handler error HA_ERR_FOUND_DUPP_KEY; the event's source log binlog.000004, end_log_pos 5512";
-    let channel = &mut server_of(&mut seen, 1).channels[0];
-    channel.sql_running = false;
+    let channel = &mut server_report_mut(&mut snapshot, 1).channels[0];
+    channel.is_sql_thread_running = false;
     channel.lag_seconds = None;
     channel.sql_error = Some(ServerError {
         code: 1062,
         text: text.to_owned(),
     });
-    server_of(&mut seen, 2).gtid = gtids("0-12-3516", "0-10-3514");
-    server_of(&mut seen, 2).gtid.binlog_state = "0-10-3514,0-12-3516".parse().unwrap();
-    files_of(&mut seen, 0).space.used = 97 << 28;
-    files_of(&mut seen, 0).space.available = 3 << 28;
-    assert_snapshot!("replicas_in_trouble", screen(&seen));
+
+    server_report_mut(&mut snapshot, 2).gtid = gtid_variables("0-12-3516", "0-10-3514");
+    server_report_mut(&mut snapshot, 2).gtid.binlog_state = "0-10-3514,0-12-3516".parse().unwrap();
+    member_files_mut(&mut snapshot, 0).space.used = 97 << 28;
+    member_files_mut(&mut snapshot, 0).space.available = 3 << 28;
+    assert_snapshot!("replicas_in_trouble", checked_text_output(&snapshot));
 }
 
 #[test]
 fn a_replica_that_connects() {
-    let mut seen = healthy_replication();
-    let channel = &mut server_of(&mut seen, 2).channels[0];
-    channel.io = IoThread::Connecting;
+    let mut snapshot = healthy_replication();
+    let channel = &mut server_report_mut(&mut snapshot, 2).channels[0];
+    channel.io_thread = IoThreadState::Connecting;
     channel.lag_seconds = None;
     channel.io_error = Some(ServerError {
         code: 2003,
         text: "Can't connect to server on 'db-0.db' (111)".to_owned(),
     });
-    assert_snapshot!("replica_connecting", screen(&seen));
+    assert_snapshot!("replica_connecting", checked_text_output(&snapshot));
 }
 
 #[test]
 fn independent_servers() {
     assert_snapshot!(
         "independent",
-        screen(&snapshot([server(0), server(1), server(2)]))
+        checked_text_output(&snapshot_from_servers([
+            writable_server(0),
+            writable_server(1),
+            writable_server(2)
+        ]))
     );
 }
 
 #[test]
 fn a_user_without_the_permission_to_exec() {
-    let mut seen = healthy_replication();
-    for member in seen.members.values_mut() {
+    let mut snapshot = healthy_replication();
+    for member in snapshot.members.values_mut() {
         let why = || Why::Forbidden("create pods/exec in namespace shop".to_owned());
         member.server = Fact::Unknown(why());
         member.files = Fact::Unknown(why());
     }
-    assert_snapshot!("no_exec_permission", screen(&seen));
-    for member in seen.members.values_mut() {
+    assert_snapshot!("no_exec_permission", checked_text_output(&snapshot));
+
+    for member in snapshot.members.values_mut() {
         member.server = Fact::Unknown(Why::NotAsked);
         member.files = Fact::Unknown(Why::NotAsked);
     }
-    assert_snapshot!("not_asked", screen(&seen));
+    assert_snapshot!("not_asked", checked_text_output(&snapshot));
 }
 
 #[test]
 fn five_pods_with_long_names_fit() {
-    let mut seen = healthy_replication();
-    let (set, name) = (&mut seen.objects.stateful_set, "orders-mariadb-production");
+    let mut snapshot = healthy_replication();
+    let set = &mut snapshot.objects.stateful_set;
+    let name = "orders-mariadb-production";
     set.name = name.to_owned();
     set.service_name = name.to_owned();
     set.replicas = 5;
-    seen.target.name = name.to_owned();
+    snapshot.target.name = name.to_owned();
+
     for ordinal in 3..5 {
-        let mut member = seen.members[&Ordinal(2)].clone();
-        member.pod.as_mut().unwrap().containers[0].restarts = 12;
-        seen.members.insert(Ordinal(ordinal), member);
+        let mut member = snapshot.members[&Ordinal(2)].clone();
+        member.pod.as_mut().unwrap().containers[0].restart_count = 12;
+        snapshot.members.insert(Ordinal(ordinal), member);
     }
-    for (ordinal, member) in &mut seen.members {
+    for (ordinal, member) in &mut snapshot.members {
         let pod = member.pod.as_mut().unwrap();
-        pod.name = ordinal.pod(name);
+        pod.name = ordinal.pod_name(name);
         pod.node = Some(format!("ip-10-0-{ordinal}-23.eu-west-1.compute.internal"));
         if let Fact::Known(server) = &mut member.server {
             server
@@ -301,45 +337,56 @@ fn five_pods_with_long_names_fit() {
                 .for_each(|channel| channel.source_host = format!("{name}-0.{name}"));
         }
     }
-    seen.objects.nodes = Fact::Unknown(Why::NotAsked);
-    age(&mut seen);
-    assert_snapshot!("long_names", screen(&seen));
+
+    snapshot.objects.nodes = Fact::Unknown(Why::NotAsked);
+    backdate_pods(&mut snapshot);
+    assert_snapshot!("long_names", checked_text_output(&snapshot));
     assert!(
-        print(&status(&seen), Format::Wide, Colour::Auto)
+        print_at_80_columns(&status_of(&snapshot), OutputFormat::Wide, ColourMode::Auto)
             .contains("ip-10-0-4-23.eu-west-1.compute.internal")
     );
 }
 
 #[test]
 fn documents() {
-    let mut seen = healthy_galera();
-    crash(&mut seen, 1);
-    let json = print(&status(&seen), Format::Json, Colour::Auto);
-    schema::check(&json);
+    let mut snapshot = healthy_galera();
+    put_in_crash_loop(&mut snapshot, 1);
+    let json = print_at_80_columns(&status_of(&snapshot), OutputFormat::Json, ColourMode::Auto);
+    schema::assert_matches_schema(&json);
     assert_snapshot!("galera_json", json);
-    schema::check(&print(
-        &status(&healthy_replication()),
-        Format::Json,
-        Colour::Auto,
+
+    schema::assert_matches_schema(&print_at_80_columns(
+        &status_of(&healthy_replication()),
+        OutputFormat::Json,
+        ColourMode::Auto,
     ));
     assert_snapshot!(
         "replication_yaml",
-        print(&status(&healthy_replication()), Format::Yaml, Colour::Auto)
+        print_at_80_columns(
+            &status_of(&healthy_replication()),
+            OutputFormat::Yaml,
+            ColourMode::Auto
+        )
     );
     assert_eq!(
-        print(&status(&seen), Format::Name, Colour::Auto),
+        print_at_80_columns(&status_of(&snapshot), OutputFormat::Name, ColourMode::Auto),
         "statefulset.apps/db\n"
     );
-    let line = print(&status(&seen), Format::Jsonl, Colour::Auto);
+    let line = print_at_80_columns(&status_of(&snapshot), OutputFormat::Jsonl, ColourMode::Auto);
     assert_eq!(line.lines().count(), 1);
 }
 
 #[test]
 fn colours_only_repeat_the_text() {
-    let mut seen = healthy_galera();
-    crash(&mut seen, 1);
-    let coloured = print(&status(&seen), Format::Table, Colour::Always);
+    let mut snapshot = healthy_galera();
+    put_in_crash_loop(&mut snapshot, 1);
+    let coloured = print_at_80_columns(
+        &status_of(&snapshot),
+        OutputFormat::Table,
+        ColourMode::Always,
+    );
     assert_snapshot!("coloured", coloured.replace('\u{1b}', "␛"));
+
     let mut plain = String::new();
     for (number, part) in coloured.split('\u{1b}').enumerate() {
         plain.push_str(if number == 0 {
@@ -348,23 +395,42 @@ fn colours_only_repeat_the_text() {
             part.split_once('m').unwrap().1
         });
     }
-    assert_eq!(plain, print(&status(&seen), Format::Table, Colour::Never));
+    assert_eq!(
+        plain,
+        print_at_80_columns(
+            &status_of(&snapshot),
+            OutputFormat::Table,
+            ColourMode::Never
+        )
+    );
 }
 
 #[test]
 fn a_fleet() {
     let mut crashing = healthy_galera();
-    crash(&mut crashing, 1);
+    put_in_crash_loop(&mut crashing, 1);
     crashing.target.namespace = "z-namespace".to_owned();
     // The worst comes first.
     let list = StatusList::new(
-        [&healthy_replication(), &crashing, &single()]
-            .map(status)
+        [&healthy_replication(), &crashing, &single_server_snapshot()]
+            .map(status_of)
             .to_vec(),
     );
-    assert_snapshot!("fleet", print(&list, Format::Table, Colour::Auto));
-    schema::check(&print(&list, Format::Json, Colour::Auto));
-    assert_eq!(list.exit(), Exit::Unhealthy);
-    assert_eq!(print(&list, Format::Name, Colour::Auto).lines().count(), 3);
-    assert_eq!(StatusList::new(Vec::new()).exit(), Exit::Ok);
+    assert_snapshot!(
+        "fleet",
+        print_at_80_columns(&list, OutputFormat::Table, ColourMode::Auto)
+    );
+    schema::assert_matches_schema(&print_at_80_columns(
+        &list,
+        OutputFormat::Json,
+        ColourMode::Auto,
+    ));
+    assert_eq!(list.exit_status(), Exit::Unhealthy);
+    assert_eq!(
+        print_at_80_columns(&list, OutputFormat::Name, ColourMode::Auto)
+            .lines()
+            .count(),
+        3
+    );
+    assert_eq!(StatusList::new(Vec::new()).exit_status(), Exit::Ok);
 }

@@ -2,91 +2,95 @@
 
 use serde::Serialize;
 
-use super::unknown::{Unknown, split};
+use super::unknown::{UnknownReason, split_fact};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::{Bytes, Transfer};
-use crate::output::age::duration;
+use crate::model::transfer::{ByteSize, StateTransfer};
+use crate::output::age::format_duration;
 
 /// A running state transfer (SST).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TransferStatus {
-    /// The joiner. `null`: it is no visible pod of this StatefulSet.
+    /// The pod that receives the transfer. `null` if it is not a visible pod of this StatefulSet.
     pub joiner: Option<String>,
-    /// The donor. `null`: unknown.
+    /// The pod that sends the transfer. `null` if unknown.
     pub donor: Option<String>,
-    /// `rsync`, `mariabackup` or `mysqldump`. `null`: the script of the transfer is not visible.
+    /// The SST method: `rsync`, `mariabackup` or `mysqldump`. `null` if the script of the transfer
+    /// is not visible.
     pub method: Option<String>,
-    /// Since the donor began. If the donor does not report it: since the joiner waits.
+    /// The time since the donor began or, if the donor does not report that, since the joiner began
+    /// to wait.
     pub running_seconds: Option<u64>,
-    /// The size of the files that the joiner has written since then. With rsync over older data, it may be too high.
+    /// The size of the files that the joiner has written since the transfer began. With rsync over
+    /// older data, it may be too high.
     pub received_bytes: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub received_bytes_unknown: Option<Unknown>,
+    pub received_bytes_unknown: Option<UnknownReason>,
     /// The size of the data that the donor copies: about the final size.
     pub total_bytes: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub total_bytes_unknown: Option<Unknown>,
-    /// The average rate since it began. `null`: it has just begun.
+    pub total_bytes_unknown: Option<UnknownReason>,
+    /// The average rate since the transfer began. `null` if it has just begun.
     pub bytes_per_second: Option<String>,
-    /// The minimum at this rate, without the time to apply the copied data. `null`: unknown, or no data arrives.
+    /// The minimum remaining time at the current average rate, without the time to apply the copied
+    /// data. `null` if unknown, or if no data arrives.
     pub seconds_left: Option<u64>,
 }
 
 impl TransferStatus {
-    pub(super) fn new(seen: &Snapshot, transfer: &Transfer) -> Self {
-        let name = |ordinal: Option<Ordinal>| ordinal.map(|ordinal| seen.pod_name(ordinal));
+    pub(super) fn new(snapshot: &Snapshot, transfer: &StateTransfer) -> Self {
+        let name = |ordinal: Option<Ordinal>| ordinal.map(|ordinal| snapshot.pod_name(ordinal));
         let (received_bytes, received_bytes_unknown) =
-            split(&transfer.received, ToString::to_string);
-        let (total_bytes, total_bytes_unknown) = split(&transfer.total, ToString::to_string);
+            split_fact(&transfer.received_bytes, ToString::to_string);
+        let (total_bytes, total_bytes_unknown) =
+            split_fact(&transfer.total_bytes, ToString::to_string);
+
         Self {
             joiner: name(transfer.joiner),
             donor: name(transfer.donor),
             method: transfer.method.clone(),
-            running_seconds: transfer.running,
+            running_seconds: transfer.elapsed_seconds,
             received_bytes,
             received_bytes_unknown,
             total_bytes,
             total_bytes_unknown,
-            bytes_per_second: transfer.pace().map(|pace| pace.to_string()),
-            seconds_left: transfer.left(),
+            bytes_per_second: transfer.bytes_per_second().map(|pace| pace.to_string()),
+            seconds_left: transfer.remaining_seconds(),
         }
     }
 
-    /// `db-0 → db-2 by rsync: 45 MiB of about 1.9 GiB in 20s, 2.2 MiB/s, at least 14m left`.
-    pub(super) fn words(&self) -> String {
+    /// Describes the transfer, such as `db-0 → db-2 by rsync: 45 MiB of about 1.9 GiB in 20s, 2.2
+    /// MiB/s, at least 14m left`.
+    pub(super) fn describe(&self) -> String {
         let pod = |name: &Option<String>| name.clone().unwrap_or_else(|| "?".to_owned());
-        let bytes = |text: &String| Bytes(text.parse().unwrap_or_default()).to_string();
-        let mut words = format!("{} → {}", pod(&self.donor), pod(&self.joiner));
+        let bytes = |text: &String| ByteSize(text.parse().unwrap_or_default()).to_string();
+
+        let mut sentence = format!("{} → {}", pod(&self.donor), pod(&self.joiner));
         let Some(method) = &self.method else {
-            return words;
+            return sentence;
         };
-        words.push_str(&format!(
+
+        sentence.push_str(&format!(
             " by {method}: {}",
             self.received_bytes
                 .as_ref()
                 .map_or_else(|| "?".to_owned(), bytes)
         ));
-        words.extend(
-            self.total_bytes
-                .as_ref()
-                .map(|total| format!(" of about {}", bytes(total))),
-        );
-        words.extend(
-            self.running_seconds
-                .map(|running| format!(" in {}", duration(running))),
-        );
-        words.extend(
-            self.bytes_per_second
-                .as_ref()
-                .map(|pace| format!(", {}/s", bytes(pace))),
-        );
-        words.extend(
-            self.seconds_left
-                .map(|left| format!(", at least {} left", duration(left))),
-        );
-        words
+        if let Some(total) = &self.total_bytes {
+            sentence.push_str(&format!(" of about {}", bytes(total)));
+        }
+        if let Some(running) = self.running_seconds {
+            sentence.push_str(&format!(" in {}", format_duration(running)));
+        }
+        if let Some(rate) = &self.bytes_per_second {
+            sentence.push_str(&format!(", {}/s", bytes(rate)));
+        }
+        if let Some(left) = self.seconds_left {
+            sentence.push_str(&format!(", at least {} left", format_duration(left)));
+        }
+
+        sentence
     }
 }

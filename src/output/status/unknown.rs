@@ -2,32 +2,38 @@
 
 use serde::Serialize;
 
-use crate::decide::Gap;
+use crate::decide::MissingFact;
 use crate::model::fact::{Fact, Why};
 
 /// Why a value is `null`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Unknown {
-    /// One word, for example `TimedOut`, `Unreachable`, `Forbidden`, `NotAsked`, `NotRunning`.
+#[cfg_attr(test, schemars(rename = "Unknown"))]
+pub struct UnknownReason {
+    /// The reason as one word, for example `TimedOut`, `Unreachable`, `Forbidden`, `NotAsked` or
+    /// `NotRunning`.
     pub reason: String,
     pub message: String,
 }
 
-impl From<&Why> for Unknown {
+impl From<&Why> for UnknownReason {
     fn from(why: &Why) -> Self {
         Self {
-            reason: why.reason().to_owned(),
+            reason: why.reason_code().to_owned(),
             message: why.to_string(),
         }
     }
 }
 
-/// A value, or a `null` with its reason.
-pub fn split<T, U>(fact: &Fact<T>, view: impl FnOnce(&T) -> U) -> (Option<U>, Option<Unknown>) {
+/// Splits a fact into two fields of a document: its converted value, or the reason why it is
+/// unknown.
+pub fn split_fact<T, U>(
+    fact: &Fact<T>,
+    convert: impl FnOnce(&T) -> U,
+) -> (Option<U>, Option<UnknownReason>) {
     match fact {
-        Fact::Known(value) => (Some(view(value)), None),
+        Fact::Known(value) => (Some(convert(value)), None),
         Fact::Unknown(why) => (None, Some(why.into())),
     }
 }
@@ -36,25 +42,27 @@ pub fn split<T, U>(fact: &Fact<T>, view: impl FnOnce(&T) -> U) -> (Option<U>, Op
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Unseen {
-    /// `server`, `files`, `log`, or a kind of objects: `nodes`.
+#[cfg_attr(test, schemars(rename = "Unseen"))]
+pub struct UnreadFact {
+    /// What could not be read: `server`, `files`, `log`, or a kind of object such as `nodes`.
     pub fact: String,
-    /// The affected pod. `null`: the whole cluster.
+    /// The affected pod. `null` if the fact is about the whole cluster.
     pub pod: Option<String>,
-    /// Whether the verdict requires it. Other facts never change the exit code.
-    pub needed: bool,
+    /// Whether the verdict requires this fact. Other facts never change the exit code.
+    #[serde(rename = "needed")]
+    pub is_required: bool,
     pub reason: String,
     pub message: String,
 }
 
-impl Unseen {
+impl UnreadFact {
     #[must_use]
-    pub fn new(gap: &Gap, needed: bool) -> Self {
-        let Unknown { reason, message } = (&gap.why).into();
+    pub fn new(gap: &MissingFact, is_required: bool) -> Self {
+        let UnknownReason { reason, message } = (&gap.why).into();
         Self {
             fact: gap.fact.to_owned(),
             pod: gap.pod.clone(),
-            needed,
+            is_required,
             reason,
             message,
         }

@@ -2,15 +2,15 @@
 
 use serde::Serialize;
 
-use crate::decide::volumes::report::{Did, Item, VolumeOutcome, VolumeReport};
+use crate::decide::volumes::report::{ClaimChangeState, ClaimReport, VolumeOutcome, VolumeReport};
 use crate::failure::Exit;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
-use crate::output::Screen;
-use crate::output::command_line::OwnFlags;
-use crate::output::status::Unknown;
-use crate::output::style::Label;
-use crate::output::styled::{Span, Styled};
+use crate::output::CommandOutput;
+use crate::output::command_line::InheritedFlags;
+use crate::output::status::UnknownReason;
+use crate::output::style::TextStyle;
+use crate::output::styled::{Span, StyledText};
 
 /// A change of volumes: its plan or its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -20,120 +20,132 @@ pub struct VolumeChange {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
-    /// The command: `pvc prune`, `pvc expand`.
+    /// The command: `pvc prune` or `pvc expand`.
     pub command: String,
-    /// `planned`, `nothingToDo`, `done`, `declined`, `notConfirmed`, `denied`, `stopped`, `timedOut` or `failed`.
+    /// How the command ended: `planned`, `nothingToDo`, `done`, `declined`, `notConfirmed`,
+    /// `denied`, `stopped`, `timedOut` or `failed`.
     pub outcome: String,
     pub message: String,
-    /// Why it ended early, as a code that `explain` explains.
+    /// Why the command ended early, as a code that `kubectl mariadb explain` explains.
     pub code: Option<String>,
     pub volumes: Vec<ChangedVolume>,
     pub notes: Vec<String>,
-    /// What to run next.
-    pub next: Vec<String>,
-    /// Jobs of the plugin whose deletion is not confirmed. They end at their deadline.
-    pub left: Vec<String>,
+    /// The commands to run next.
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
+    /// Helper Jobs whose deletion is not confirmed. Kubernetes ends them at their deadline.
+    #[serde(rename = "left")]
+    pub leftover_jobs: Vec<String>,
     pub exit_code: u8,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
 }
 
-/// A PVC.
+/// What the command did, or would do, to one PVC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChangedVolume {
     pub name: String,
     pub uid: String,
-    /// The pod that uses it, or has used it.
+    /// The pod that uses or used the PVC.
     pub pod: String,
-    /// `deleted`, `goes`, `kept`, `wouldDelete`, `wouldRead`, `expanded`, `pending`, `wouldExpand`, `failed` or `notReached`.
+    /// The result for this PVC: `deleted`, `goes` (being deleted), `kept`, `wouldDelete`,
+    /// `wouldRead`, `expanded`, `pending`, `wouldExpand`, `failed` or `notReached`.
     pub result: String,
-    /// For people. The text may change.
-    pub because: String,
-    /// What would be lost with it, in the words that `--accept-data-loss` takes.
+    /// The reason for the result, for display. The text may change between releases.
+    #[serde(rename = "because")]
+    pub reason: String,
+    /// The data that would be lost with the PVC, in the form that `--accept-data-loss` accepts.
     pub loss: Option<String>,
-    /// The reclaim policy of its `PersistentVolume`: `Delete` or `Retain`.
+    /// The reclaim policy of the PVC's `PersistentVolume`: `Delete` or `Retain`.
     pub reclaim_policy: Option<String>,
-    pub reclaim_policy_unknown: Option<Unknown>,
-    /// With `--dry-run=server`: `accepted`, or why not. `null`: the API server was not asked.
-    pub server: Option<String>,
+    pub reclaim_policy_unknown: Option<UnknownReason>,
+    /// With `--dry-run=server`: `accepted`, or why the API server would reject the change. `null`
+    /// if it was not asked.
+    #[serde(rename = "server")]
+    pub server_response: Option<String>,
     #[serde(skip)]
-    consequence: Option<String>,
+    data_consequence: Option<String>,
 }
 
 impl ChangedVolume {
-    fn new(target: &Target, item: &Item) -> Self {
-        let (reclaim_policy, reclaim_policy_unknown) = match &item.reclaim {
+    fn new(target: &Target, item: &ClaimReport) -> Self {
+        let (reclaim_policy, reclaim_policy_unknown) = match &item.reclaim_policy {
             Fact::Known(policy) => (Some(policy.clone()), None),
-            Fact::Unknown(why) => (None, super::unknown(why)),
+            Fact::Unknown(why) => (None, super::unknown_if_asked(why)),
         };
+
         Self {
             name: item.name.clone(),
             uid: item.uid.clone(),
-            pod: item.ordinal.pod(&target.name),
-            result: result(item.did).to_owned(),
-            because: item.because.clone(),
+            pod: item.ordinal.pod_name(&target.name),
+            result: result_name(item.state).to_owned(),
+            reason: item.reason.clone(),
             loss: item.loss.as_ref().map(|loss| loss.0.clone()),
             reclaim_policy,
             reclaim_policy_unknown,
-            server: None,
-            consequence: item.consequence(),
+            server_response: None,
+            data_consequence: item.data_consequence(),
         }
     }
 
-    fn line(&self, out: &mut Styled) {
+    fn render(&self, out: &mut StyledText) {
         let (word, label) = match self.result.as_str() {
-            "deleted" | "expanded" => (self.result.as_str(), Label::Good),
-            "kept" => ("kept", Label::Plain),
-            "wouldDelete" => ("delete", Label::Warning),
-            "wouldRead" => ("read", Label::Plain),
-            "wouldExpand" => ("expand", Label::Plain),
-            "pending" => ("pending", Label::Warning),
-            "goes" => ("deleting", Label::Warning),
-            "failed" => ("failed", Label::Error),
-            _ => ("not changed", Label::Warning),
+            "deleted" | "expanded" => (self.result.as_str(), TextStyle::Good),
+            "kept" => ("kept", TextStyle::Plain),
+            "wouldDelete" => ("delete", TextStyle::Warning),
+            "wouldRead" => ("read", TextStyle::Plain),
+            "wouldExpand" => ("expand", TextStyle::Plain),
+            "pending" => ("pending", TextStyle::Warning),
+            "goes" => ("deleting", TextStyle::Warning),
+            "failed" => ("failed", TextStyle::Error),
+            _ => ("not changed", TextStyle::Warning),
         };
-        let first = vec![
+
+        let prefix = vec![
             Span::plain("  "),
             Span::new(label, word),
             Span::plain(format!("  {}: ", self.name)),
         ];
-        out.hanging(first, Label::Plain, &self.because);
+        out.push_wrapped(prefix, TextStyle::Plain, &self.reason);
+
         let indent = || vec![Span::plain("      ")];
-        if let Some(consequence) = &self.consequence {
-            out.hanging(indent(), Label::Faint, consequence);
+        if let Some(consequence) = &self.data_consequence {
+            out.push_wrapped(indent(), TextStyle::Faint, consequence);
         }
-        if let (true, Some(loss)) = (self.consequence.is_some(), &self.loss) {
-            out.hanging(
-                vec![Span::new(Label::Error, "      lost: ")],
-                Label::Error,
+        if self.data_consequence.is_some()
+            && let Some(loss) = &self.loss
+        {
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Error, "      lost: ")],
+                TextStyle::Error,
                 loss,
             );
         }
-        if let Some(server) = &self.server {
-            out.hanging(indent(), Label::Faint, &format!("API server: {server}"));
+        if let Some(server) = &self.server_response {
+            out.push_wrapped(indent(), TextStyle::Faint, &format!("API server: {server}"));
         }
     }
 }
 
-const fn result(did: Did) -> &'static str {
+const fn result_name(did: ClaimChangeState) -> &'static str {
     match did {
-        Did::Deleted => "deleted",
-        Did::Going => "goes",
-        Did::Kept => "kept",
-        Did::WouldDelete => "wouldDelete",
-        Did::WouldRead => "wouldRead",
-        Did::Expanded => "expanded",
-        Did::Pending => "pending",
-        Did::WouldExpand | Did::Growing => "wouldExpand",
-        Did::Failed => "failed",
-        Did::NotReached => "notReached",
+        ClaimChangeState::Deleted => "deleted",
+        ClaimChangeState::Terminating => "goes",
+        ClaimChangeState::Kept => "kept",
+        ClaimChangeState::WouldDelete => "wouldDelete",
+        ClaimChangeState::WouldRead => "wouldRead",
+        ClaimChangeState::Expanded => "expanded",
+        ClaimChangeState::Pending => "pending",
+        ClaimChangeState::WouldExpand | ClaimChangeState::Expanding => "wouldExpand",
+        ClaimChangeState::Failed => "failed",
+        ClaimChangeState::NotReached => "notReached",
     }
 }
 
-const fn outcome(outcome: VolumeOutcome) -> (&'static str, Exit) {
+const fn outcome_name_and_exit(outcome: VolumeOutcome) -> (&'static str, Exit) {
     match outcome {
         VolumeOutcome::Done => ("done", Exit::Ok),
         VolumeOutcome::NothingToDo => ("nothingToDo", Exit::Ok),
@@ -149,8 +161,13 @@ const fn outcome(outcome: VolumeOutcome) -> (&'static str, Exit) {
 
 impl VolumeChange {
     #[must_use]
-    pub fn new(target: &Target, command: &str, report: &VolumeReport, flags: &OwnFlags) -> Self {
-        let (outcome, exit) = outcome(report.outcome);
+    pub fn new(
+        target: &Target,
+        command: &str,
+        report: &VolumeReport,
+        flags: &InheritedFlags,
+    ) -> Self {
+        let (outcome, exit) = outcome_name_and_exit(report.outcome);
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
@@ -164,19 +181,19 @@ impl VolumeChange {
                 .map(|item| ChangedVolume::new(target, item))
                 .collect(),
             notes: report.notes.clone(),
-            next: report
-                .next
+            next_commands: report
+                .next_commands
                 .iter()
-                .map(|command| flags.line(command, &target.namespace))
+                .map(|command| flags.format_command(command, &target.namespace))
                 .collect(),
-            left: report.left.clone(),
+            leftover_jobs: report.leftover_jobs.clone(),
             exit_code: exit.code(),
             exit,
         }
     }
 
     #[must_use]
-    pub fn exiting(self, exit: Exit) -> Self {
+    pub fn with_exit(self, exit: Exit) -> Self {
         Self {
             exit,
             exit_code: exit.code(),
@@ -185,62 +202,74 @@ impl VolumeChange {
     }
 }
 
-impl Screen for VolumeChange {
+impl CommandOutput for VolumeChange {
     const KIND: &'static str = "VolumeChange";
 
-    fn screen(&self, _wide: bool, out: &mut Styled) {
-        let told = matches!(
+    fn render(&self, _wide: bool, out: &mut StyledText) {
+        let is_message_enough = matches!(
             self.outcome.as_str(),
             "declined" | "notConfirmed" | "nothingToDo"
         );
-        if !told {
-            self.volumes.iter().for_each(|volume| volume.line(out));
+        if !is_message_enough {
+            for volume in &self.volumes {
+                volume.render(out);
+            }
         }
+
         let label = match self.exit {
-            Exit::Ok => Label::Plain,
-            Exit::Declined => Label::Warning,
-            _ => Label::Error,
+            Exit::Ok => TextStyle::Plain,
+            Exit::Declined => TextStyle::Warning,
+            _ => TextStyle::Error,
         };
-        let first = self
+        let code_prefix = self
             .code
             .as_ref()
-            .map(|code| Span::new(Label::Error, format!("{code} ")));
-        out.hanging(first.into_iter().collect(), label, &self.message);
+            .map(|code| Span::new(TextStyle::Error, format!("{code} ")));
+        out.push_wrapped(code_prefix.into_iter().collect(), label, &self.message);
+
         for note in &self.notes {
-            out.hanging(Vec::new(), Label::Plain, note);
+            out.push_wrapped(Vec::new(), TextStyle::Plain, note);
         }
-        for next in &self.next {
-            out.plain("  → ").line(Label::Command, next.as_str());
+        for command in &self.next_commands {
+            out.push_plain("  → ")
+                .push_line(TextStyle::Command, command.as_str());
         }
         if let Some(code) = &self.code {
-            out.plain("Why: ")
-                .line(Label::Command, format!("kubectl mariadb explain {code}"));
+            out.push_plain("Why: ").push_line(
+                TextStyle::Command,
+                format!("kubectl mariadb explain {code}"),
+            );
         }
+
         if self.outcome == "planned" {
-            out.line(Label::Faint, "Nothing was changed.");
+            out.push_line(TextStyle::Faint, "Nothing was changed.");
         }
-        if !self.left.is_empty() {
+        if !self.leftover_jobs.is_empty() {
             let text = format!(
                 "not removed yet: {}; Kubernetes ends and removes them",
-                self.left.join(", ")
+                self.leftover_jobs.join(", ")
             );
-            out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, &text);
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, "! ")],
+                TextStyle::Plain,
+                &text,
+            );
         }
     }
 
-    /// PVCs that were changed, or would be.
-    fn names(&self) -> Vec<String> {
-        let changed = |volume: &&ChangedVolume| {
+    /// The PVCs that were changed, or would be.
+    fn name_lines(&self) -> Vec<String> {
+        let is_changed = |volume: &&ChangedVolume| {
             !matches!(volume.result.as_str(), "kept" | "notReached" | "failed")
         };
         self.volumes
             .iter()
-            .filter(changed)
+            .filter(is_changed)
             .map(|volume| format!("persistentvolumeclaim/{}", volume.name))
             .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }

@@ -1,4 +1,4 @@
-//! Screens of `pvc …`.
+//! The output of the `pvc` commands.
 
 mod change;
 
@@ -9,18 +9,18 @@ use serde::Serialize;
 
 use crate::carry_out::volumes::list::VolumeInventory;
 use crate::decide::helper::Helper;
-use crate::decide::volumes::belongs::By;
-use crate::decide::volumes::list::{Entry, Stands, VolumeVerdict};
+use crate::decide::volumes::list::{ClaimEntry, VolumePosition, VolumeVerdict};
+use crate::decide::volumes::ownership::OwnershipEvidence;
 use crate::failure::Exit;
 use crate::model::fact::Why;
 use crate::model::names::Target;
 
-use super::Screen;
+use super::CommandOutput;
 use super::grastate;
-use super::status::Unknown;
-use super::status::split;
-use super::style::Label;
-use super::styled::{Column, Span, Styled};
+use super::status::UnknownReason;
+use super::status::split_fact;
+use super::style::TextStyle;
+use super::styled::{Column, Span, StyledText};
 
 pub use change::VolumeChange;
 
@@ -29,24 +29,28 @@ pub use change::VolumeChange;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VolumeList {
-    pub taken: Timestamp,
-    /// The namespace. `null`: all namespaces.
+    #[serde(rename = "taken")]
+    pub checked_at: Timestamp,
+    /// The namespace that was listed. `null` for all namespaces.
     pub namespace: Option<String>,
-    /// By namespace, cluster and ordinal.
+    /// The PVCs, sorted by namespace, cluster and ordinal.
     pub items: Vec<VolumeStatus>,
     /// Why volumes were not read although that was requested.
-    pub unread: Vec<String>,
-    /// Kinds of objects that could not be listed: they never change the exit code.
-    pub unseen: Vec<UnseenKind>,
-    /// Jobs of the plugin whose deletion is not confirmed. They end at their deadline.
-    pub left: Vec<String>,
+    #[serde(rename = "unread")]
+    pub unread_reasons: Vec<String>,
+    /// Kinds of objects that could not be listed. They never change the exit code.
+    #[serde(rename = "unseen")]
+    pub unlisted_kinds: Vec<UnlistedKind>,
+    /// Helper Jobs whose deletion is not confirmed. Kubernetes ends them at their deadline.
+    #[serde(rename = "left")]
+    pub leftover_jobs: Vec<String>,
     pub exit_code: u8,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
 }
 
-/// A PVC.
+/// A PVC of a MariaDB cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -54,101 +58,109 @@ pub struct VolumeStatus {
     pub namespace: String,
     pub name: String,
     pub uid: String,
-    /// The StatefulSet to which it belongs or belonged.
+    /// The StatefulSet that the PVC belongs or belonged to.
     pub cluster: String,
-    /// The pod that uses it, or would. If all pods mount it: the first one.
+    /// The pod that uses the PVC, or would use it. The first pod, if all pods mount it.
     pub pod: String,
     pub ordinal: u32,
-    /// What makes us think so: `claimTemplate`, `podTemplate` (all pods of the set mount it), `label` or `name`. `name`: it may
-    /// belong to another program.
-    pub belongs_by: String,
-    /// Pods that mount it.
+    /// What shows that the PVC belongs to `cluster`: `claimTemplate`, `podTemplate` (all pods mount
+    /// it), `label` or `name`. With `name`, it may belong to another application.
+    #[serde(rename = "belongsBy")]
+    pub ownership_evidence: String,
+    /// The pods that mount the PVC.
     pub mounted_by: Option<Vec<String>>,
-    pub mounted_by_unknown: Option<Unknown>,
-    /// `status.phase`.
+    pub mounted_by_unknown: Option<UnknownReason>,
+    /// The phase of the PVC (`status.phase`).
     pub phase: String,
     /// The requested size.
-    pub requested: Option<String>,
+    #[serde(rename = "requested")]
+    pub requested_size: Option<String>,
     pub capacity: Option<String>,
     pub storage_class: Option<String>,
     /// The name of the `PersistentVolume`.
     pub volume: Option<String>,
     pub used_bytes: Option<u64>,
-    pub used_unknown: Option<Unknown>,
-    /// `UUID:SEQNO` of Galera, a GTID position of replication, `empty`, or `noData` of a volume that holds no data directory.
+    pub used_unknown: Option<UnknownReason>,
+    /// The position of the data: `UUID:SEQNO` for Galera, a GTID position for replication, `empty`,
+    /// or `noData` if the volume holds no data directory.
     pub position: Option<String>,
-    pub position_unknown: Option<Unknown>,
+    pub position_unknown: Option<UnknownReason>,
     /// The reclaim policy of the volume: `Delete` or `Retain`.
     pub reclaim_policy: Option<String>,
-    pub reclaim_policy_unknown: Option<Unknown>,
-    /// `inUse`, `wanted`, `mayGo`, `keep` or `beingDeleted`.
+    pub reclaim_policy_unknown: Option<UnknownReason>,
+    /// Whether the PVC is needed: `inUse`, `wanted` (required, but not mounted), `mayGo` (left
+    /// over, and not needed), `keep` or `beingDeleted`.
     pub verdict: String,
-    /// Why it is left over, or how to keep the data of a PVC that is being deleted. For people. The text may change.
-    pub because: Option<String>,
+    /// The reason for the verdict on a left-over PVC, or how to keep the data of a PVC that is
+    /// being deleted. For display: the text may change between releases.
+    #[serde(rename = "because")]
+    pub reason: Option<String>,
 }
 
 /// A kind of objects that could not be listed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct UnseenKind {
+#[cfg_attr(test, schemars(rename = "UnseenKind"))]
+pub struct UnlistedKind {
     pub fact: String,
     pub reason: String,
     pub message: String,
 }
 
 impl VolumeStatus {
-    fn new(entry: &Entry) -> Self {
-        let Entry {
+    fn new(entry: &ClaimEntry) -> Self {
+        let ClaimEntry {
             namespace,
             volume,
-            belongs,
+            ownership,
             mounted_by,
-            used,
-            stands,
-            reclaim,
+            used_bytes,
+            position,
+            reclaim_policy,
             verdict,
         } = entry;
-        let (mounted_by, mounted_by_unknown) = split(mounted_by, |pods: &BTreeSet<String>| {
+        let (mounted_by, mounted_by_unknown) = split_fact(mounted_by, |pods: &BTreeSet<String>| {
             pods.iter().cloned().collect()
         });
-        let (used_bytes, used_unknown) = split(used, |used| *used);
-        let (reclaim_policy, reclaim_policy_unknown) = split(reclaim, Clone::clone);
-        let (position, position_unknown) = match stands {
-            Stands::Galera { uuid, seqno } => (Some(format!("{uuid}:{seqno}")), None),
-            Stands::Gtid(position) => (Some(position.clone()), None),
-            Stands::Empty => (Some("empty".to_owned()), None),
-            Stands::NoData => (Some("noData".to_owned()), None),
-            Stands::Unknown(why) => (None, Some(why.into())),
+        let (used_bytes, used_unknown) = split_fact(used_bytes, |used| *used);
+        let (reclaim_policy, reclaim_policy_unknown) = split_fact(reclaim_policy, Clone::clone);
+        let (position, position_unknown) = match position {
+            VolumePosition::Galera { uuid, seqno } => (Some(format!("{uuid}:{seqno}")), None),
+            VolumePosition::Gtid(position) => (Some(position.clone()), None),
+            VolumePosition::Empty => (Some("empty".to_owned()), None),
+            VolumePosition::NoData => (Some("noData".to_owned()), None),
+            VolumePosition::Unknown(why) => (None, Some(why.into())),
         };
-        let (verdict, because) = match verdict {
+        let (verdict, reason) = match verdict {
             VolumeVerdict::InUse => ("inUse", None),
-            VolumeVerdict::Wanted => ("wanted", None),
-            VolumeVerdict::MayGo(because) => ("mayGo", Some(because.clone())),
-            VolumeVerdict::Keep(because) => ("keep", Some(because.clone())),
-            VolumeVerdict::Going(rescue) => ("beingDeleted", rescue.clone()),
+            VolumeVerdict::Needed => ("wanted", None),
+            VolumeVerdict::Prunable(reason) => ("mayGo", Some(reason.clone())),
+            VolumeVerdict::Keep(reason) => ("keep", Some(reason.clone())),
+            VolumeVerdict::Terminating(rescue) => ("beingDeleted", rescue.clone()),
         };
-        let by = match belongs.by {
-            By::Template(_) => "claimTemplate",
-            By::PodTemplate(_) => "podTemplate",
-            By::Label(_) => "label",
-            By::Name => "name",
+        let by = match ownership.evidence {
+            OwnershipEvidence::ClaimTemplate(_) => "claimTemplate",
+            OwnershipEvidence::PodTemplate(_) => "podTemplate",
+            OwnershipEvidence::Label(_) => "label",
+            OwnershipEvidence::NameOnly => "name",
         };
+
         Self {
             namespace: namespace.clone(),
             name: volume.name.clone(),
             uid: volume.uid.clone(),
-            cluster: belongs.set.clone(),
-            pod: belongs.ordinal.pod(&belongs.set),
-            ordinal: belongs.ordinal.0,
-            belongs_by: by.to_owned(),
+            cluster: ownership.stateful_set.clone(),
+            pod: ownership.ordinal.pod_name(&ownership.stateful_set),
+            ordinal: ownership.ordinal.0,
+            ownership_evidence: by.to_owned(),
             mounted_by,
             mounted_by_unknown,
             phase: volume.phase.clone(),
-            requested: volume.requested.clone(),
+            requested_size: volume.requested_size.clone(),
             capacity: volume.capacity.clone(),
-            storage_class: volume.class.clone(),
-            volume: volume.volume.clone(),
+            storage_class: volume.storage_class.clone(),
+            volume: volume.volume_name.clone(),
             used_bytes,
             used_unknown,
             position,
@@ -156,51 +168,52 @@ impl VolumeStatus {
             reclaim_policy,
             reclaim_policy_unknown,
             verdict: verdict.to_owned(),
-            because,
+            reason,
         }
     }
 }
 
 impl VolumeList {
     #[must_use]
-    pub fn new(found: &VolumeInventory, left: Vec<String>) -> Self {
-        let unseen = found.unseen.iter().map(|(fact, why)| {
-            let Unknown { reason, message } = why.into();
-            UnseenKind {
+    pub fn new(inventory: &VolumeInventory, leftover_jobs: Vec<String>) -> Self {
+        let unseen = inventory.unknown_facts.iter().map(|(fact, why)| {
+            let UnknownReason { reason, message } = why.into();
+            UnlistedKind {
                 fact: (*fact).to_owned(),
                 reason,
                 message,
             }
         });
+
         Self {
-            taken: found.taken,
-            namespace: found.namespace.clone(),
-            items: found.entries.iter().map(VolumeStatus::new).collect(),
-            unread: found.unread.clone(),
-            unseen: unseen.collect(),
-            left,
-            exit_code: found.exit.code(),
-            exit: found.exit,
+            checked_at: inventory.taken_at,
+            namespace: inventory.namespace.clone(),
+            items: inventory.entries.iter().map(VolumeStatus::new).collect(),
+            unread_reasons: inventory.skip_reasons.clone(),
+            unlisted_kinds: unseen.collect(),
+            leftover_jobs,
+            exit_code: inventory.exit.code(),
+            exit: inventory.exit,
         }
     }
 }
 
-/// The helper pods that would read volumes, before the question.
-pub fn helper_question(target: &Target, helpers: &[Helper], out: &mut Styled) {
-    grastate::question(target, helpers, out);
+/// Writes which helper pods would read volumes, before the user is asked.
+pub fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut StyledText) {
+    grastate::render_helper_plan(target, helpers, out);
 }
 
-fn row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
-    let unknown = || Span::new(Label::Warning, "?");
+fn table_row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
+    let unknown = || Span::new(TextStyle::Warning, "?");
     let mounted = match item.mounted_by.as_deref() {
         None => unknown(),
-        Some([]) => Span::new(Label::Faint, "no"),
+        Some([]) => Span::new(TextStyle::Faint, "no"),
         Some(pods) => Span::plain(pods.join(",")),
     };
     let used = item.used_bytes.map_or_else(
         || {
             if item.position.as_deref() == Some("noData") {
-                Span::new(Label::Faint, "-")
+                Span::new(TextStyle::Faint, "-")
             } else {
                 unknown()
             }
@@ -209,31 +222,32 @@ fn row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
     );
     let position = match item.position.as_deref() {
         None => unknown(),
-        Some("noData") => Span::new(Label::Faint, "-"),
-        Some("") => Span::new(Label::Faint, "none"),
+        Some("noData") => Span::new(TextStyle::Faint, "-"),
+        Some("") => Span::new(TextStyle::Faint, "none"),
         Some(position) if wide => Span::plain(position),
-        Some(position) => Span::plain(short(position)),
+        Some(position) => Span::plain(shorten_position(position)),
     };
     let verdict = match item.verdict.as_str() {
-        "inUse" => Span::new(Label::Good, "in use"),
-        "wanted" => Span::new(Label::Warning, "required, not mounted"),
+        "inUse" => Span::new(TextStyle::Good, "in use"),
+        "wanted" => Span::new(TextStyle::Warning, "required, not mounted"),
         "mayGo" => Span::plain("left over: not needed"),
-        "keep" => Span::new(Label::Warning, "left over: keep"),
-        _ => Span::new(Label::Error, "being deleted"),
+        "keep" => Span::new(TextStyle::Warning, "left over: keep"),
+        _ => Span::new(TextStyle::Error, "being deleted"),
     };
-    let sure = if item.belongs_by == "name" {
+    let cluster = if item.ownership_evidence == "name" {
         format!("{}?", item.cluster)
     } else {
         item.cluster.clone()
     };
-    let pod = if item.belongs_by == "podTemplate" {
+    let pod = if item.ownership_evidence == "podTemplate" {
         "all".to_owned()
     } else {
         item.ordinal.to_string()
     };
+
     let mut row = vec![
         Span::plain(&item.name),
-        Span::plain(sure),
+        Span::plain(cluster),
         Span::plain(pod),
         mounted,
     ];
@@ -249,41 +263,45 @@ fn row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
         row.push(
             item.storage_class
                 .as_ref()
-                .map_or_else(|| Span::new(Label::Faint, "-"), Span::plain),
+                .map_or_else(|| Span::new(TextStyle::Faint, "-"), Span::plain),
         );
         row.push(
             item.volume
                 .as_ref()
-                .map_or_else(|| Span::new(Label::Faint, "-"), Span::plain),
+                .map_or_else(|| Span::new(TextStyle::Faint, "-"), Span::plain),
         );
     }
     row.push(verdict);
     row
 }
 
-/// The first eight characters of a UUID distinguish histories.
-fn short(position: &str) -> String {
+/// Shortens the UUID in a Galera position to its first eight characters, which suffice to
+/// distinguish histories.
+fn shorten_position(position: &str) -> String {
     match position.split_once(':') {
         Some((uuid, seqno)) if uuid.len() == 36 => format!("{}:{seqno}", &uuid[..8]),
         _ => position.to_owned(),
     }
 }
 
-impl Screen for VolumeList {
+impl CommandOutput for VolumeList {
     const KIND: &'static str = "VolumeList";
 
-    fn screen(&self, wide: bool, out: &mut Styled) {
+    fn render(&self, wide: bool, out: &mut StyledText) {
         if self.items.is_empty() {
-            let whence = self.namespace.as_ref().map_or_else(
+            let scope = self.namespace.as_ref().map_or_else(
                 || "any namespace".to_owned(),
                 |one| format!("namespace {one}"),
             );
-            out.line(
-                Label::Plain,
-                format!("No PVC of a MariaDB StatefulSet found in {whence}."),
+            out.push_line(
+                TextStyle::Plain,
+                format!("No PVC of a MariaDB StatefulSet found in {scope}."),
             );
         } else {
-            let column = |head, yields| Column { head, yields };
+            let column = |header, drop_priority| Column {
+                header,
+                drop_priority,
+            };
             let mut columns = vec![
                 column("NAME", 0),
                 column("CLUSTER", 4),
@@ -300,63 +318,78 @@ impl Screen for VolumeList {
                 columns.extend([column("CLASS", 6), column("VOLUME", 7)]);
             }
             columns.push(column("VERDICT", 0));
-            let mut rows: Vec<Vec<Span>> = self.items.iter().map(|item| row(item, wide)).collect();
+
+            let mut rows: Vec<Vec<Span>> = self
+                .items
+                .iter()
+                .map(|item| table_row(item, wide))
+                .collect();
             if self.namespace.is_none() {
                 columns.insert(0, column("NAMESPACE", 0));
-                rows.iter_mut()
-                    .zip(&self.items)
-                    .for_each(|(row, item)| row.insert(0, Span::plain(&item.namespace)));
+                for (row, item) in rows.iter_mut().zip(&self.items) {
+                    row.insert(0, Span::plain(&item.namespace));
+                }
             }
-            out.table(&columns, &rows);
+            out.push_table(&columns, &rows);
         }
-        let told = self
+
+        let items_with_reason = self
             .items
             .iter()
-            .filter_map(|item| Some((item, item.because.as_ref()?)));
-        for (item, because) in told {
-            let place = if self.namespace.is_none() {
+            .filter_map(|item| Some((item, item.reason.as_ref()?)));
+        for (item, reason) in items_with_reason {
+            let namespace_prefix = if self.namespace.is_none() {
                 format!("{}/", item.namespace)
             } else {
                 String::new()
             };
-            out.hanging(
-                vec![Span::plain(format!("{place}{}: ", item.name))],
-                Label::Plain,
-                because,
+            out.push_wrapped(
+                vec![Span::plain(format!("{namespace_prefix}{}: ", item.name))],
+                TextStyle::Plain,
+                reason,
             );
         }
-        for why in &self.unread {
-            out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, why);
+
+        for why in &self.unread_reasons {
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, "! ")],
+                TextStyle::Plain,
+                why,
+            );
         }
-        if !self.left.is_empty() {
+        if !self.leftover_jobs.is_empty() {
             let text = format!(
                 "not removed yet: {}; Kubernetes ends and removes them",
-                self.left.join(", ")
+                self.leftover_jobs.join(", ")
             );
-            out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, &text);
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Warning, "! ")],
+                TextStyle::Plain,
+                &text,
+            );
         }
-        for unseen in &self.unseen {
-            out.hanging(
+        for unseen in &self.unlisted_kinds {
+            out.push_wrapped(
                 Vec::new(),
-                Label::Faint,
+                TextStyle::Faint,
                 &format!("{} could not be listed: {}", unseen.fact, unseen.message),
             );
         }
     }
 
-    fn names(&self) -> Vec<String> {
+    fn name_lines(&self) -> Vec<String> {
         self.items
             .iter()
             .map(|item| format!("persistentvolumeclaim/{}", item.name))
             .collect()
     }
 
-    fn exit(&self) -> Exit {
+    fn exit_status(&self) -> Exit {
         self.exit
     }
 }
 
-/// A fact that is not known, for the documents of changes.
-fn unknown(why: &Why) -> Option<Unknown> {
+/// The reason why a fact is unknown. `None` if it was never requested.
+fn unknown_if_asked(why: &Why) -> Option<UnknownReason> {
     (*why != Why::NotAsked).then(|| why.into())
 }

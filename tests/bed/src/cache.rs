@@ -1,8 +1,8 @@
-//! What is slow to build is built once and kept by content.
+//! A content-addressed cache for things that are slow to build.
 //!
-//! `<root>/<kind>/<digest>` is a complete directory or it does not exist: it is built beside its
-//! place, under a lock, and renamed when it is whole. A killed build leaves a `.partial` directory
-//! that the next build of the same content removes.
+//! `<root>/<kind>/<digest>` is either complete or absent: it is built in a sibling directory, under
+//! a lock, and renamed when it is finished. A killed build leaves a `.partial` directory, which the
+//! next build of the same content removes.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 
-/// Directories addressed by what they were built from.
+/// A cache of directories, keyed by a digest of their build inputs.
 #[derive(Debug, Clone)]
 pub struct Cache {
     root: PathBuf,
@@ -23,15 +23,15 @@ impl Cache {
     /// # Errors
     /// If neither variable is set.
     pub fn open() -> Result<Self> {
-        let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-        let base = set("XDG_CACHE_HOME")
+        let non_empty_var = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+        let base = non_empty_var("XDG_CACHE_HOME")
             .map(PathBuf::from)
-            .or_else(|| Some(PathBuf::from(set("HOME")?).join(".cache")))
+            .or_else(|| Some(PathBuf::from(non_empty_var("HOME")?).join(".cache")))
             .context("The cache has no place because neither HOME nor XDG_CACHE_HOME is set; set one of them.")?;
         Ok(Self::at(base.join("kubectl-mariadb-bed")))
     }
 
-    /// A cache in `root`, which is made when the first entry is.
+    /// A cache in `root`, which is created with the first entry.
     #[must_use]
     pub fn at(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
@@ -45,8 +45,8 @@ impl Cache {
     /// The entry's directory if it is complete.
     #[must_use]
     pub fn find(&self, kind: &str, inputs_digest: &str) -> Option<PathBuf> {
-        let place = self.root.join(kind).join(inputs_digest);
-        place.is_dir().then_some(place)
+        let entry_dir = self.root.join(kind).join(inputs_digest);
+        entry_dir.is_dir().then_some(entry_dir)
     }
 
     /// The directory `<root>/<kind>/<inputs_digest>`, built by `build` if it is not there yet.
@@ -57,31 +57,34 @@ impl Cache {
     ///
     /// # Errors
     /// Whatever `build` returned (nothing is kept then), or a file system error.
-    pub fn get(
+    pub fn get_or_build(
         &self,
         kind: &str,
         inputs_digest: &str,
         build: impl FnOnce(&Path) -> Result<()>,
     ) -> Result<PathBuf> {
         for part in [kind, inputs_digest] {
-            let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
             ensure!(
-                !part.is_empty() && !part.starts_with('.') && part.chars().all(plain),
+                !part.is_empty() && !part.starts_with('.') && part.chars().all(is_allowed),
                 "The cache cannot keep {part:?} because it is no plain file name; use letters, digits, '-', '_' and '.'."
             );
         }
-        if let Some(place) = self.find(kind, inputs_digest) {
-            return Ok(place);
+
+        if let Some(entry_dir) = self.find(kind, inputs_digest) {
+            return Ok(entry_dir);
         }
+
         let folder = self.root.join(kind);
         fs::create_dir_all(&folder)
             .with_context(|| format!("The cache folder {} cannot be made", folder.display()))?;
         let lock = File::create(folder.join(format!(".{inputs_digest}.lock")))?;
         lock.lock()?;
         // Another process may have built it while this one waited for the lock.
-        if let Some(place) = self.find(kind, inputs_digest) {
-            return Ok(place);
+        if let Some(entry_dir) = self.find(kind, inputs_digest) {
+            return Ok(entry_dir);
         }
+
         let partial = folder.join(format!(".{inputs_digest}.partial"));
         remove_tree(&partial)?;
         fs::create_dir(&partial)?;
@@ -89,12 +92,13 @@ impl Cache {
             remove_tree(&partial)?;
             return Err(cause);
         }
-        let place = folder.join(inputs_digest);
-        fs::rename(&partial, &place)?;
-        Ok(place)
+
+        let entry_dir = folder.join(inputs_digest);
+        fs::rename(&partial, &entry_dir)?;
+        Ok(entry_dir)
     }
 
-    /// Removes every complete entry of `kind` but this one.
+    /// Removes every complete entry of `kind` except the one for `inputs_digest`.
     ///
     /// # Errors
     /// If one cannot be removed.
@@ -102,8 +106,8 @@ impl Cache {
         for entry in fs::read_dir(self.root.join(kind))? {
             let entry = entry?;
             let name = entry.file_name();
-            let complete = !name.to_string_lossy().starts_with('.');
-            if complete && name != inputs_digest {
+            let is_complete = !name.to_string_lossy().starts_with('.');
+            if is_complete && name != inputs_digest {
                 remove_tree(&entry.path())?;
             }
         }
@@ -111,8 +115,8 @@ impl Cache {
     }
 }
 
-/// A digest of build inputs, fit for [`Cache::get`]: 32 hex digits of SHA-256 over the inputs, each
-/// preceded by its length, so that `["ab", "c"]` and `["a", "bc"]` differ.
+/// Returns a digest of build inputs for [`Cache::get_or_build`]: 32 hex digits of SHA-256 over the
+/// inputs, each preceded by its length, so that `["ab", "c"]` and `["a", "bc"]` differ.
 pub fn digest<I>(inputs: I) -> String
 where
     I: IntoIterator,
@@ -148,24 +152,24 @@ mod tests {
 
     use super::*;
 
-    fn cache() -> (tempfile::TempDir, Cache) {
+    fn temp_cache() -> (tempfile::TempDir, Cache) {
         let folder = tempfile::tempdir().unwrap();
         let cache = Cache::at(folder.path().join("c"));
         (folder, cache)
     }
 
-    fn write(dir: &Path) -> Result<()> {
+    fn write_entry(dir: &Path) -> Result<()> {
         Ok(fs::write(dir.join("file"), "content")?)
     }
 
     #[test]
     fn builds_once_and_returns_the_same_place() {
-        let (_folder, cache) = cache();
+        let (_folder, cache) = temp_cache();
         assert_eq!(cache.find("kind", "abc"), None);
-        let first = cache.get("kind", "abc", write).unwrap();
+        let first = cache.get_or_build("kind", "abc", write_entry).unwrap();
         assert_eq!(fs::read(first.join("file")).unwrap(), b"content");
         let again = cache
-            .get("kind", "abc", |_| bail!("must not be built again"))
+            .get_or_build("kind", "abc", |_| bail!("must not be built again"))
             .unwrap();
         assert_eq!(first, again);
         assert_eq!(cache.find("kind", "abc"), Some(first));
@@ -173,42 +177,42 @@ mod tests {
 
     #[test]
     fn a_failed_build_leaves_nothing() {
-        let (_folder, cache) = cache();
-        let failed = cache.get("kind", "abc", |dir| {
-            write(dir)?;
+        let (_folder, cache) = temp_cache();
+        let failed = cache.get_or_build("kind", "abc", |dir| {
+            write_entry(dir)?;
             bail!("no compiler")
         });
         assert_eq!(failed.unwrap_err().to_string(), "no compiler");
         assert_eq!(cache.find("kind", "abc"), None);
-        cache.get("kind", "abc", write).unwrap();
+        cache.get_or_build("kind", "abc", write_entry).unwrap();
     }
 
     #[test]
-    fn what_a_killed_build_left_is_not_seen() {
-        let (_folder, cache) = cache();
+    fn a_partial_entry_of_a_killed_build_is_discarded() {
+        let (_folder, cache) = temp_cache();
         let partial = cache.root().join("kind/.abc.partial");
         fs::create_dir_all(&partial).unwrap();
         fs::write(partial.join("half"), "").unwrap();
-        let place = cache.get("kind", "abc", write).unwrap();
-        assert!(!place.join("half").exists());
+        let entry_dir = cache.get_or_build("kind", "abc", write_entry).unwrap();
+        assert!(!entry_dir.join("half").exists());
         assert!(!partial.exists());
     }
 
     #[test]
-    fn others_of_a_kind_are_removed_on_demand() {
-        let (_folder, cache) = cache();
+    fn keep_only_removes_other_entries_of_the_kind() {
+        let (_folder, cache) = temp_cache();
         for digest in ["abc", "def"] {
-            cache.get("kind", digest, write).unwrap();
+            cache.get_or_build("kind", digest, write_entry).unwrap();
         }
-        cache.get("other", "abc", write).unwrap();
+        cache.get_or_build("other", "abc", write_entry).unwrap();
         cache.keep_only("kind", "def").unwrap();
         assert_eq!(cache.find("kind", "abc"), None);
         assert!(cache.find("kind", "def").is_some() && cache.find("other", "abc").is_some());
     }
 
     #[test]
-    fn two_at_once_build_once() {
-        let (_folder, cache) = cache();
+    fn concurrent_callers_build_once() {
+        let (_folder, cache) = temp_cache();
         let builds = AtomicUsize::new(0);
         std::thread::scope(|scope| {
             for _ in 0..4 {
@@ -216,9 +220,9 @@ mod tests {
                     let build = |dir: &Path| {
                         builds.fetch_add(1, Ordering::SeqCst);
                         std::thread::sleep(std::time::Duration::from_millis(50));
-                        write(dir)
+                        write_entry(dir)
                     };
-                    cache.get("kind", "abc", build).unwrap();
+                    cache.get_or_build("kind", "abc", build).unwrap();
                 });
             }
         });
@@ -227,10 +231,16 @@ mod tests {
 
     #[test]
     fn names_stay_inside_the_cache() {
-        let (_folder, cache) = cache();
+        let (_folder, cache) = temp_cache();
         for bad in ["", "..", "a/b", ".hidden"] {
-            assert!(cache.get("kind", bad, write).is_err(), "{bad}");
-            assert!(cache.get(bad, "abc", write).is_err(), "{bad}");
+            assert!(
+                cache.get_or_build("kind", bad, write_entry).is_err(),
+                "{bad}"
+            );
+            assert!(
+                cache.get_or_build(bad, "abc", write_entry).is_err(),
+                "{bad}"
+            );
         }
     }
 

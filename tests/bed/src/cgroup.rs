@@ -8,21 +8,22 @@ use anyhow::{Context, Result, bail};
 
 use crate::process::wait_until;
 
-const ROOT: &str = "/sys/fs/cgroup";
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
-/// Makes `group` (relative to the root) in every hierarchy, with every controller handed down.
+/// Creates `group` (relative to the root) in every hierarchy, with all controllers delegated to it.
 ///
 /// # Errors
 /// If there are no hierarchies or permissions are missing.
-pub(crate) fn make(group: &Path) -> Result<()> {
-    let hierarchies = hierarchies(Path::new(ROOT));
+pub(crate) fn create_group(group: &Path) -> Result<()> {
+    let hierarchies = list_hierarchies(Path::new(CGROUP_ROOT));
     if hierarchies.is_empty() {
         bail!(
-            "The nodes cannot be confined because {ROOT} holds no cgroup hierarchy; mount cgroup2 (or the v1 controllers) there."
+            "The nodes cannot be confined because {CGROUP_ROOT} holds no cgroup hierarchy; mount cgroup2 (or the v1 controllers) there."
         );
     }
+
     for hierarchy in hierarchies {
-        make_in(&hierarchy, group).with_context(|| {
+        create_in_hierarchy(&hierarchy, group).with_context(|| {
             format!(
                 "The cgroup {} cannot be made",
                 hierarchy.join(group).display()
@@ -32,20 +33,24 @@ pub(crate) fn make(group: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes `group` and everything below it; its processes must have ended.
+/// Removes `group` and all its descendants; their processes must have exited.
 ///
 /// # Errors
-/// If something is left after five seconds: an ended process leaves its group a little later.
-pub(crate) fn remove(group: &Path) -> Result<()> {
-    let places: Vec<PathBuf> = hierarchies(Path::new(ROOT))
+/// If a cgroup still exists after five seconds. An exited process leaves its cgroup with a short
+/// delay.
+pub(crate) fn remove_group(group: &Path) -> Result<()> {
+    let group_dirs: Vec<PathBuf> = list_hierarchies(Path::new(CGROUP_ROOT))
         .iter()
         .map(|hierarchy| hierarchy.join(group))
         .collect();
-    let gone = wait_until(Duration::from_secs(5), || {
-        places.iter().for_each(|place| remove_below(place));
-        !places.iter().any(|place| place.exists())
+    let is_gone = wait_until(Duration::from_secs(5), || {
+        for dir in &group_dirs {
+            remove_recursively(dir);
+        }
+        !group_dirs.iter().any(|dir| dir.exists())
     });
-    if !gone {
+
+    if !is_gone {
         bail!(
             "The cgroup {} cannot be removed because something still runs in it; look into its cgroup.procs files.",
             group.display()
@@ -54,111 +59,113 @@ pub(crate) fn remove(group: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes `group` where nothing is below it.
+/// Removes `group` from each hierarchy in which it is empty.
 pub(crate) fn remove_if_empty(group: Option<&Path>) {
-    for hierarchy in hierarchies(Path::new(ROOT)) {
+    for hierarchy in list_hierarchies(Path::new(CGROUP_ROOT)) {
         if let Some(group) = group {
-            // It stays while it holds the group of another bed.
+            // The cgroup stays if it holds the cgroup of another bed.
             let _ = fs::remove_dir(hierarchy.join(group));
         }
     }
 }
 
-/// The processes in every control group below `group` whose path contains `part`.
-pub(crate) fn processes(group: &Path, part: &str) -> Vec<u32> {
-    let hierarchies = hierarchies(Path::new(ROOT));
-    // Any hierarchy that the container runtime uses knows them all; pids is one of v1's.
+/// Returns the PIDs in all cgroups below `group` whose path contains `path_part`.
+pub(crate) fn find_pids(group: &Path, path_part: &str) -> Vec<u32> {
+    let hierarchies = list_hierarchies(Path::new(CGROUP_ROOT));
+    // Any hierarchy that the container runtime uses lists all processes; in v1, `pids` is one.
     let hierarchy = hierarchies.iter().find(|h| h.ends_with("pids"));
-    let mut found = Vec::new();
+    let mut pids = Vec::new();
     if let Some(hierarchy) = hierarchy.or(hierarchies.first()) {
-        collect(&hierarchy.join(group), part, &mut found);
+        collect_pids(&hierarchy.join(group), path_part, &mut pids);
     }
-    found
+    pids
 }
 
-fn collect(folder: &Path, part: &str, found: &mut Vec<u32>) {
-    if folder.to_string_lossy().contains(part) {
+fn collect_pids(folder: &Path, path_part: &str, pids: &mut Vec<u32>) {
+    if folder.to_string_lossy().contains(path_part) {
         let procs = fs::read_to_string(folder.join("cgroup.procs")).unwrap_or_default();
-        found.extend(procs.lines().filter_map(|line| line.parse::<u32>().ok()));
+        pids.extend(procs.lines().filter_map(|line| line.parse::<u32>().ok()));
     }
-    subfolders(folder)
-        .iter()
-        .for_each(|below| collect(below, part, found));
+    for child in subfolders(folder) {
+        collect_pids(&child, path_part, pids);
+    }
 }
 
-/// One folder for v2; one per mounted controller for v1.
-fn hierarchies(root: &Path) -> Vec<PathBuf> {
+/// The cgroup hierarchies: one folder for v2, or one per mounted controller for v1.
+fn list_hierarchies(root: &Path) -> Vec<PathBuf> {
     if root.join("cgroup.controllers").exists() {
         return vec![root.to_owned()];
     }
-    let mut all = subfolders(root);
-    all.retain(|folder| folder.join("cgroup.procs").exists());
-    all
+    let mut folders = subfolders(root);
+    folders.retain(|folder| folder.join("cgroup.procs").exists());
+    folders
 }
 
-fn make_in(hierarchy: &Path, group: &Path) -> Result<()> {
-    let unified = hierarchy.join("cgroup.controllers").exists();
-    let mut place = hierarchy.to_owned();
+fn create_in_hierarchy(hierarchy: &Path, group: &Path) -> Result<()> {
+    let is_unified = hierarchy.join("cgroup.controllers").exists();
+    let mut dir = hierarchy.to_owned();
     for part in group {
-        if unified {
-            hand_down(&place)?;
+        if is_unified {
+            delegate_controllers(&dir)?;
         }
-        let parent = place.clone();
-        place.push(part);
-        fs::create_dir_all(&place)?;
-        // A v1 cpuset begins empty and then takes no process.
+
+        let parent = dir.clone();
+        dir.push(part);
+        fs::create_dir_all(&dir)?;
+
+        // A v1 cpuset starts empty and accepts no process until it is filled.
         for list in ["cpuset.cpus", "cpuset.mems"] {
-            if !unified && place.join(list).exists() {
-                fs::write(place.join(list), fs::read(parent.join(list))?)?;
+            if !is_unified && dir.join(list).exists() {
+                fs::write(dir.join(list), fs::read(parent.join(list))?)?;
             }
         }
+
         if parent == hierarchy {
-            favour(&place)?;
+            raise_cpu_weight(&dir)?;
         }
     }
-    if unified {
-        hand_down(&place)?;
+
+    if is_unified {
+        delegate_controllers(&dir)?;
     }
     Ok(())
 }
 
-/// Gives the group of all pods four times the default CPU weight. Each of a bed's fourteen services has the default weight for itself,
-/// so on a busy machine the servers would miss the plugin's timeouts.
-fn favour(place: &Path) -> Result<()> {
+/// Gives the group of all pods four times the default CPU weight. Each of a bed's fourteen services
+/// has the default weight for itself, so on a busy machine the servers would miss the plugin's
+/// timeouts.
+fn raise_cpu_weight(dir: &Path) -> Result<()> {
     for (file, weight) in [("cpu.shares", "4096"), ("cpu.weight", "400")] {
-        if place.join(file).exists() {
-            fs::write(place.join(file), weight)?;
+        if dir.join(file).exists() {
+            fs::write(dir.join(file), weight)?;
         }
     }
     Ok(())
 }
 
-/// Lets the groups below `place` use its controllers (cgroup v2).
-fn hand_down(place: &Path) -> Result<()> {
-    let controllers = fs::read_to_string(place.join("cgroup.controllers"))?;
+/// Delegates the controllers of `dir` to its child cgroups (cgroup v2).
+fn delegate_controllers(dir: &Path) -> Result<()> {
+    let controllers = fs::read_to_string(dir.join("cgroup.controllers"))?;
     let wanted = ["cpu", "cpuset", "memory", "pids", "io", "hugetlb"];
     for controller in controllers
         .split_whitespace()
         .filter(|c| wanted.contains(c))
     {
-        fs::write(
-            place.join("cgroup.subtree_control"),
-            format!("+{controller}"),
-        )?;
+        fs::write(dir.join("cgroup.subtree_control"), format!("+{controller}"))?;
     }
     Ok(())
 }
 
-fn remove_below(place: &Path) {
-    subfolders(place)
-        .iter()
-        .for_each(|below| remove_below(below));
-    // A group that still holds an ending process is tried again by `remove`.
-    let _ = fs::remove_dir(place);
+fn remove_recursively(dir: &Path) {
+    for child in subfolders(dir) {
+        remove_recursively(&child);
+    }
+    // `remove_group` retries a cgroup that still holds an exiting process.
+    let _ = fs::remove_dir(dir);
 }
 
-fn subfolders(place: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(place).into_iter().flatten().flatten();
+fn subfolders(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries
         .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
         .map(|entry| entry.path())
@@ -178,9 +185,9 @@ mod tests {
             fs::write(root.join(controller).join("cgroup.procs"), "").unwrap();
         }
         fs::create_dir(root.join("not-mounted")).unwrap();
-        assert_eq!(hierarchies(root).len(), 2);
+        assert_eq!(list_hierarchies(root).len(), 2);
         fs::write(root.join("cgroup.controllers"), "cpu").unwrap();
-        assert_eq!(hierarchies(root), [root.to_owned()]);
+        assert_eq!(list_hierarchies(root), [root.to_owned()]);
     }
 
     #[test]
@@ -191,7 +198,7 @@ mod tests {
         let child = root.join("a");
         fs::create_dir(&child).unwrap();
         fs::write(child.join("cpuset.cpus"), "").unwrap();
-        make_in(root, Path::new("a/b")).unwrap();
+        create_in_hierarchy(root, Path::new("a/b")).unwrap();
         assert_eq!(fs::read(child.join("cpuset.cpus")).unwrap(), b"0-1\n");
         assert!(child.join("b").is_dir());
     }
@@ -202,11 +209,11 @@ mod tests {
         let pod = folder.path().join("kubepods/burstable/pod-1/container");
         fs::create_dir_all(&pod).unwrap();
         fs::write(pod.join("cgroup.procs"), "12\n34\n").unwrap();
-        let mut found = Vec::new();
-        collect(folder.path(), "pod-1", &mut found);
-        assert_eq!(found, [12, 34]);
-        found.clear();
-        collect(folder.path(), "pod-2", &mut found);
-        assert!(found.is_empty());
+        let mut pids = Vec::new();
+        collect_pids(folder.path(), "pod-1", &mut pids);
+        assert_eq!(pids, [12, 34]);
+        pids.clear();
+        collect_pids(folder.path(), "pod-2", &mut pids);
+        assert!(pids.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! One question to the cluster's DNS, asked from a node: whether names, services and pods work.
+//! A single DNS query from a node, which checks that names, Services and pods work.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -7,28 +7,29 @@ use anyhow::{Context, Result, ensure};
 
 use crate::layout::DNS_ADDRESS;
 
-/// Asks for an address of `name` (without the last dot).
+/// Checks that the cluster's DNS has an address for `name` (given without the trailing dot).
 ///
 /// # Errors
 /// If there is no response within a second, or no such name.
-pub fn resolve(name: &str) -> Result<()> {
+pub fn check_resolves(name: &str) -> Result<()> {
     let socket = UdpSocket::bind("0.0.0.0:0")?;
     socket.set_read_timeout(Some(Duration::from_secs(1)))?;
     socket.connect((DNS_ADDRESS, 53))?;
-    socket.send(&question(name))?;
-    let mut answer = [0; 512];
+    socket.send(&build_query(name))?;
+
+    let mut response = [0; 512];
     let length = socket
-        .recv(&mut answer)
+        .recv(&mut response)
         .with_context(|| format!("The DNS does not respond at {DNS_ADDRESS}"))?;
     ensure!(
-        has_address(&answer[..length]),
+        has_address(&response[..length]),
         "The DNS knows no address of {name}."
     );
     Ok(())
 }
 
-/// RFC 1035: a question of class IN, type A, recursion desired.
-fn question(name: &str) -> Vec<u8> {
+/// Builds an RFC 1035 query of class IN and type A, with recursion desired.
+fn build_query(name: &str) -> Vec<u8> {
     let mut packet = vec![0xbe, 0xd0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in name.split('.') {
         packet.push(u8::try_from(label.len()).unwrap_or(u8::MAX));
@@ -38,9 +39,9 @@ fn question(name: &str) -> Vec<u8> {
     packet
 }
 
-/// No error in the header and at least one record.
-fn has_address(answer: &[u8]) -> bool {
-    answer.len() > 12 && answer[3] & 0x0f == 0 && (answer[6], answer[7]) != (0, 0)
+/// Whether a DNS response has no error code and at least one answer record.
+fn has_address(response: &[u8]) -> bool {
+    response.len() > 12 && response[3] & 0x0f == 0 && (response[6], response[7]) != (0, 0)
 }
 
 #[cfg(test)]
@@ -48,14 +49,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_are_those_of_the_rfc() {
-        let packet = question("a.bc");
+    fn queries_follow_rfc_1035() {
+        let packet = build_query("a.bc");
         assert_eq!(&packet[12..], [1, b'a', 2, b'b', b'c', 0, 0, 1, 0, 1]);
         assert!(!has_address(&packet));
-        let mut answer = packet;
-        answer[7] = 1;
-        assert!(has_address(&answer));
-        answer[3] = 0x83;
-        assert!(!has_address(&answer));
+        let mut response = packet;
+        response[7] = 1;
+        assert!(has_address(&response));
+        response[3] = 0x83;
+        assert!(!has_address(&response));
     }
 }

@@ -1,5 +1,5 @@
-//! What the bed needs of the machine: permissions, programs, kernel features, memory and disk; and the one setting it changes while a bed
-//! is up.
+//! The bed's requirements on the host (permissions, programs, kernel features, memory and disk),
+//! and the one host setting that it changes while it is up.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,16 +8,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::command::{command, output, output_of_input};
-use crate::layout::{Layout, STATE};
-use crate::process::{boot_id, read_record, remove_file, write_record};
-use crate::progress::Progress;
+use crate::command::{new_command, run_checked, run_with_input};
+use crate::layout::{Layout, STATE_DIR};
+use crate::process::{current_boot_id, read_record, remove_file_if_exists, write_record};
+use crate::progress::ProgressReporter;
 
-/// A program (or file) and the Debian package that brings it.
-pub type Need = (&'static str, &'static str);
+/// A program (or file) and the Debian package that provides it.
+pub type RequiredProgram = (&'static str, &'static str);
 
-/// What a running bed needs.
-const NEEDS: [Need; 18] = [
+/// The programs that a running bed needs.
+const REQUIRED_PROGRAMS: [RequiredProgram; 18] = [
     ("containerd", "containerd"),
     ("crun", "crun"),
     ("runc", "runc"),
@@ -38,17 +38,18 @@ const NEEDS: [Need; 18] = [
     ("mkfs.xfs", "xfsprogs"),
 ];
 
-/// Checks permissions, installs missing programs, checks kernel features, memory and disk: everything a bed needs of its machine.
+/// Prepares the host for a bed: checks permissions, installs missing programs, and checks kernel
+/// features, memory and disk.
 ///
 /// # Errors
-/// One sentence about the first thing that is missing.
-pub fn prepare(progress: &Progress) -> Result<()> {
+/// A one-sentence description of the first thing that is missing.
+pub fn prepare_host(progress: &ProgressReporter) -> Result<()> {
     require_root()?;
-    install(&NEEDS, progress)?;
-    require_kernel()?;
-    require_room(Path::new(STATE))?;
-    if let Some(warning) = busy() {
-        progress.say(&warning);
+    install_missing_programs(&REQUIRED_PROGRAMS, progress)?;
+    require_kernel_features()?;
+    require_memory_and_disk(Path::new(STATE_DIR))?;
+    if let Some(warning) = high_load_warning() {
+        progress.print_line(&warning);
     }
     Ok(())
 }
@@ -63,12 +64,15 @@ pub fn require_root() -> Result<()> {
     Ok(())
 }
 
-/// Installs the packages of those `needs` that are not there, saying so.
+/// Installs the packages of those `programs` that are missing, and reports the progress.
 ///
 /// # Errors
-/// If apt-get is not there or fails.
-pub fn install(needs: &[Need], progress: &Progress) -> Result<()> {
-    let mut packages: Vec<&str> = needs
+/// If apt-get is missing or fails.
+pub fn install_missing_programs(
+    programs: &[RequiredProgram],
+    progress: &ProgressReporter,
+) -> Result<()> {
+    let mut packages: Vec<&str> = programs
         .iter()
         .filter(|(program, _)| find_program(program).is_none())
         .map(|(_, package)| *package)
@@ -78,71 +82,75 @@ pub fn install(needs: &[Need], progress: &Progress) -> Result<()> {
     install_packages(&packages, progress)
 }
 
-/// Installs those `packages` that are not there, saying so. A Go from elsewhere will do.
+/// Installs those `packages` that are missing, and reports the progress. A Go from another source
+/// satisfies `golang-go`.
 ///
 /// # Errors
-/// If apt-get is not there or fails.
-pub fn install_packages(packages: &[&str], progress: &Progress) -> Result<()> {
+/// If apt-get is missing or fails.
+pub fn install_packages(packages: &[&str], progress: &ProgressReporter) -> Result<()> {
     let mut packages = packages.to_vec();
     packages.retain(|package| {
-        let other = *package == "golang-go" && find_program("go").is_some();
-        !other && !installed(package)
+        let has_other_go = *package == "golang-go" && find_program("go").is_some();
+        !has_other_go && !is_installed(package)
     });
     if packages.is_empty() {
         return Ok(());
     }
+
     let list = packages.join(" ");
     ensure!(
         find_program("apt-get").is_some(),
         "The packages {list} are missing and cannot be installed because there is no apt-get; install them with this system's package manager."
     );
-    let doing = format!("installing {list}");
-    progress.during(doing, Some(Duration::from_secs(60)), |step| {
-        let quiet = ServicesStayOff::new()?;
+
+    let activity = format!("installing {list}");
+    progress.run_step(activity, Some(Duration::from_secs(60)), |step| {
+        let no_autostart = NoAutostartGuard::new()?;
         let apt_get = |words: &[&str]| {
-            let mut apt_get = command(&[&["apt-get", "-qq"], words].concat());
-            output(apt_get.env("DEBIAN_FRONTEND", "noninteractive"))
+            let mut apt_get = new_command(&[&["apt-get", "-qq"], words].concat());
+            run_checked(apt_get.env("DEBIAN_FRONTEND", "noninteractive"))
         };
+
         let install = [&["install", "-y", "--no-install-recommends"], &packages[..]].concat();
         if apt_get(&install).is_err() {
-            step.note("package lists are out of date");
+            step.set_detail("package lists are out of date");
             apt_get(&["update"])?;
             apt_get(&install)?;
         }
-        drop(quiet);
+        drop(no_autostart);
         Ok(())
     })
 }
 
-fn installed(package: &str) -> bool {
+fn is_installed(package: &str) -> bool {
     let query = [
         "dpkg-query",
         "--show",
         "--showformat=${db:Status-Status}",
         package,
     ];
-    output(&mut command(&query)).is_ok_and(|status| status == "installed")
+    run_checked(&mut new_command(&query)).is_ok_and(|status| status == "installed")
 }
 
-/// Where a program is: on PATH or where Debian keeps those of root.
+/// Finds a program on PATH or in Debian's standard directories, including those for root.
 #[must_use]
 pub fn find_program(name: &str) -> Option<PathBuf> {
     if name.starts_with('/') {
         return Some(PathBuf::from(name)).filter(|path| path.exists());
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let usual = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin", "/bin"];
+    let standard_dirs = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin", "/bin"];
     std::env::split_paths(&path)
-        .chain(usual.map(PathBuf::from))
+        .chain(standard_dirs.map(PathBuf::from))
         .map(|folder| folder.join(name))
         .find(|file| file.is_file())
 }
 
-/// Packages start their services when they are installed, unless this file says no; the bed runs
-/// its own containerd and etcd.
-struct ServicesStayOff(Option<&'static Path>);
+/// A guard that keeps packages from starting their services on installation, through a temporary
+/// `policy-rc.d`. The bed runs its own containerd and etcd.
+struct NoAutostartGuard(Option<&'static Path>);
 
-impl ServicesStayOff {
+impl NoAutostartGuard {
     fn new() -> Result<Self> {
         use std::os::unix::fs::PermissionsExt;
         let policy = Path::new("/usr/sbin/policy-rc.d");
@@ -155,17 +163,18 @@ impl ServicesStayOff {
     }
 }
 
-impl Drop for ServicesStayOff {
+impl Drop for NoAutostartGuard {
     fn drop(&mut self) {
         if let Some(policy) = self.0 {
-            // Nothing to be done in a destructor; the file only keeps services from starting.
-            let _ = remove_file(policy);
+            // A destructor cannot report the error, and the file only keeps services from starting.
+            let _ = remove_file_if_exists(policy);
         }
     }
 }
 
-/// Tries each kernel feature in namespaces that vanish with the try; prints what is missing.
-const PROBE: &str = "
+/// A shell script that tries each kernel feature in temporary namespaces and prints the missing
+/// ones.
+const KERNEL_PROBE_SCRIPT: &str = "
 mount --make-rprivate / 2>/dev/null || { echo 'mount namespaces'; exit; }
 mount -t proc proc /proc 2>/dev/null || echo 'PID namespaces'
 ip link add br9 type bridge 2>/dev/null || echo 'network bridges (module bridge)'
@@ -179,7 +188,7 @@ losetup -f >/dev/null 2>&1 || echo 'loop devices (module loop)'
 
 /// # Errors
 /// If the kernel lacks a feature; all of them are named.
-fn require_kernel() -> Result<()> {
+fn require_kernel_features() -> Result<()> {
     if find_program("modprobe").is_some() {
         let modules = [
             "overlay",
@@ -191,10 +200,12 @@ fn require_kernel() -> Result<()> {
             "xt_conntrack",
             "xt_statistic",
         ];
-        // What is built in is no module, and what is missing is found by the probe.
-        let _ = output(command(&["modprobe", "-a"]).args(modules));
+        // Ignore failures: a built-in feature has no module, and the probe finds what is really
+        // missing.
+        let _ = run_checked(new_command(&["modprobe", "-a"]).args(modules));
     }
-    let alone = [
+
+    let unshare_shell = [
         "unshare",
         "--net",
         "--mount",
@@ -203,9 +214,10 @@ fn require_kernel() -> Result<()> {
         "--kill-child",
         "sh",
     ];
-    let missing = output_of_input(&mut command(&alone), PROBE).map_err(|cause| {
+    let missing = run_with_input(&mut new_command(&unshare_shell), KERNEL_PROBE_SCRIPT).map_err(|cause| {
         anyhow!("The bed cannot run here because nobody may make namespaces in this kernel or container; use a virtual machine ({cause}).")
     })?;
+
     if !missing.is_empty() {
         let missing = missing.replace('\n', ", ");
         bail!(
@@ -219,14 +231,15 @@ const GIB: u64 = 1 << 30;
 
 /// # Errors
 /// If memory or disk are too small for a bed.
-fn require_room(state: &Path) -> Result<()> {
+fn require_memory_and_disk(state: &Path) -> Result<()> {
     fs::create_dir_all(state)?;
-    let available = memory("MemAvailable")?;
+    let available = meminfo_bytes("MemAvailable")?;
     ensure!(
         available >= 3 * GIB,
         "The machine is too busy for a bed because only {} MiB of memory are available; end something, 3 GiB are needed.",
         available >> 20
     );
+
     let disk = rustix::fs::statvfs(state)?;
     let free = disk.f_bavail * disk.f_frsize;
     ensure!(
@@ -242,7 +255,7 @@ fn require_room(state: &Path) -> Result<()> {
 ///
 /// # Errors
 /// If the kernel does not report it.
-pub(crate) fn memory(field: &str) -> Result<u64> {
+pub(crate) fn meminfo_bytes(field: &str) -> Result<u64> {
     let table = fs::read_to_string("/proc/meminfo")?;
     let line = table
         .lines()
@@ -256,7 +269,7 @@ pub(crate) fn memory(field: &str) -> Result<u64> {
     Ok(kib << 10)
 }
 
-fn busy() -> Option<String> {
+fn high_load_warning() -> Option<String> {
     let load: f64 = fs::read_to_string("/proc/loadavg")
         .ok()?
         .split(' ')
@@ -265,72 +278,86 @@ fn busy() -> Option<String> {
         .ok()?;
     let cores = std::thread::available_parallelism().ok()?.get();
     let cores_f64 = f64::from(u32::try_from(cores).ok()?);
+
     (load > 4.0 * cores_f64).then(|| {
         format!("The machine is busy ({load:.0} processes want its {cores} cores): everything takes longer than it says.")
     })
 }
 
-/// Three kubelets watch more files than the kernel's default of 128 instances allows.
-const WATCHERS: &str = "/proc/sys/fs/inotify/max_user_instances";
-const WATCHERS_NEEDED: u32 = 8192;
+/// The sysctl for inotify instances. Three kubelets need more than the kernel's default of 128.
+const INOTIFY_LIMIT_PATH: &str = "/proc/sys/fs/inotify/max_user_instances";
+const REQUIRED_INOTIFY_INSTANCES: u32 = 8192;
 
-/// What a setting was before the first bed of this boot came up.
+/// The host's inotify limit before the first bed of this boot came up.
 #[derive(Serialize, Deserialize)]
-struct Before {
-    boot: String,
-    watchers: u32,
+struct OriginalLimits {
+    #[serde(rename = "boot")]
+    boot_id: String,
+    #[serde(rename = "watchers")]
+    inotify_instances: u32,
 }
 
-/// Raises the limit of file watchers for `bed`, until the last bed gives it back.
+/// Raises the inotify limit for `bed`. It stays raised until the last bed goes down.
 ///
 /// # Errors
 /// If the setting cannot be changed or recorded.
 pub(crate) fn raise_limits(bed: &Layout) -> Result<()> {
-    let (record, users) = shared_places();
-    fs::create_dir_all(&users)?;
-    let watchers: u32 = fs::read_to_string(WATCHERS)?.trim().parse()?;
-    let boot = boot_id();
-    let known = read_record::<Before>(&record).is_some_and(|before| before.boot == boot);
-    if !known {
-        // Beds of an earlier boot hold nothing any more.
-        fs::remove_dir_all(&users)?;
-        fs::create_dir_all(&users)?;
-        write_record(&record, &Before { boot, watchers })?;
+    let (record, beds_dir) = limit_record_paths();
+    fs::create_dir_all(&beds_dir)?;
+
+    let current_limit: u32 = fs::read_to_string(INOTIFY_LIMIT_PATH)?.trim().parse()?;
+    let boot_id = current_boot_id();
+    let is_recorded =
+        read_record::<OriginalLimits>(&record).is_some_and(|original| original.boot_id == boot_id);
+    if !is_recorded {
+        // Beds of an earlier boot no longer need the limit.
+        fs::remove_dir_all(&beds_dir)?;
+        fs::create_dir_all(&beds_dir)?;
+        write_record(
+            &record,
+            &OriginalLimits {
+                boot_id,
+                inotify_instances: current_limit,
+            },
+        )?;
     }
-    fs::write(users.join(bed.name()), "")?;
-    if watchers < WATCHERS_NEEDED {
-        fs::write(WATCHERS, WATCHERS_NEEDED.to_string()).with_context(|| {
-            format!("{WATCHERS} cannot be raised to {WATCHERS_NEEDED}; the kubelets need it.")
+
+    fs::write(beds_dir.join(bed.name()), "")?;
+    if current_limit < REQUIRED_INOTIFY_INSTANCES {
+        fs::write(INOTIFY_LIMIT_PATH, REQUIRED_INOTIFY_INSTANCES.to_string()).with_context(|| {
+            format!("{INOTIFY_LIMIT_PATH} cannot be raised to {REQUIRED_INOTIFY_INSTANCES}; the kubelets need it.")
         })?;
     }
     Ok(())
 }
 
-/// Gives the limit back if `bed` was the last that needed it.
+/// Restores the inotify limit if `bed` was the last bed that needed it.
 ///
 /// # Errors
 /// If the setting cannot be changed.
 pub(crate) fn restore_limits(bed: &Layout) -> Result<()> {
-    let (record, users) = shared_places();
-    remove_file(&users.join(bed.name()))?;
-    if fs::read_dir(&users).is_ok_and(|mut left| left.next().is_some()) {
+    let (record, beds_dir) = limit_record_paths();
+    remove_file_if_exists(&beds_dir.join(bed.name()))?;
+    if fs::read_dir(&beds_dir).is_ok_and(|mut remaining| remaining.next().is_some()) {
         return Ok(());
     }
-    if let Some(before) = read_record::<Before>(&record)
-        && before.boot == boot_id()
+
+    if let Some(original) = read_record::<OriginalLimits>(&record)
+        && original.boot_id == current_boot_id()
     {
-        fs::write(WATCHERS, before.watchers.to_string())?;
+        fs::write(INOTIFY_LIMIT_PATH, original.inotify_instances.to_string())?;
     }
-    remove_file(&record)?;
-    for folder in [users.as_path(), &Path::new(STATE).join(".host")] {
-        // It is not there if no bed was up.
+
+    remove_file_if_exists(&record)?;
+    for folder in [beds_dir.as_path(), &Path::new(STATE_DIR).join(".host")] {
+        // The folder does not exist if no bed was up.
         let _ = fs::remove_dir(folder);
     }
     Ok(())
 }
 
-fn shared_places() -> (PathBuf, PathBuf) {
-    let shared = Path::new(STATE).join(".host");
+fn limit_record_paths() -> (PathBuf, PathBuf) {
+    let shared = Path::new(STATE_DIR).join(".host");
     (shared.join("before.json"), shared.join("beds"))
 }
 
@@ -348,8 +375,9 @@ mod tests {
 
     #[test]
     fn the_memory_of_the_machine_is_known() {
-        let (total, available) = (memory("MemTotal").unwrap(), memory("MemAvailable").unwrap());
+        let total = meminfo_bytes("MemTotal").unwrap();
+        let available = meminfo_bytes("MemAvailable").unwrap();
         assert!(available <= total && total > GIB / 4);
-        assert!(memory("NoSuchField").is_err());
+        assert!(meminfo_bytes("NoSuchField").is_err());
     }
 }

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 
 /// Where the beds of this machine keep their state.
-pub const STATE: &str = "/var/lib/kubectl-mariadb-bed";
+pub const STATE_DIR: &str = "/var/lib/kubectl-mariadb-bed";
 
-/// Nodes a bed may have; addresses and routes are laid out for all of them.
+/// The maximum number of nodes in a bed. Addresses and routes are laid out for all of them.
 pub const MAX_NODES: u32 = 9;
 
-/// The API server, at the bed's end of the bridge.
+/// The address of the API server, on the bed's bridge.
 pub const API_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 pub const API_PORT: u16 = 6443;
 pub const SERVICE_CIDR: &str = "10.96.0.0/16";
-/// The first address of the services: `kubernetes.default`.
-pub const API_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 1);
+/// The first Service address, which belongs to `kubernetes.default`.
+pub const API_SERVICE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 1);
 pub const DNS_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 10);
 pub const POD_CIDR: &str = "10.88.0.0/16";
 
@@ -32,18 +32,19 @@ impl Layout {
     /// If `name` cannot name a network namespace of its own.
     pub fn new(name: &str) -> Result<Self> {
         // No '-': `bed-n1` is the namespace of a node.
-        let plain = name.len() <= 12
+        let is_valid = name.len() <= 12
             && name.starts_with(|c: char| c.is_ascii_lowercase())
             && name
                 .chars()
                 .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
         ensure!(
-            plain,
+            is_valid,
             "A bed cannot be named {name:?} because its namespaces carry the name; use up to 12 lower-case letters and digits."
         );
+
         Ok(Self {
             name: name.to_owned(),
-            root: Path::new(STATE).join(name),
+            root: Path::new(STATE_DIR).join(name),
         })
     }
 
@@ -59,29 +60,29 @@ impl Layout {
     }
 
     #[must_use]
-    pub fn bin(&self) -> PathBuf {
+    pub fn bin_dir(&self) -> PathBuf {
         self.root.join("bin")
     }
 
     #[must_use]
-    pub fn pki(&self) -> PathBuf {
+    pub fn pki_dir(&self) -> PathBuf {
         self.root.join("pki")
     }
 
     #[must_use]
-    pub fn log(&self) -> PathBuf {
+    pub fn log_dir(&self) -> PathBuf {
         self.root.join("log")
     }
 
-    /// Records of the running processes of the control plane.
+    /// The folder with the records of the running control plane processes.
     #[must_use]
-    pub fn run(&self) -> PathBuf {
+    pub fn run_dir(&self) -> PathBuf {
         self.root.join("run")
     }
 
     /// The network namespace of the bed.
     #[must_use]
-    pub fn network(&self) -> PathBuf {
+    pub fn netns_path(&self) -> PathBuf {
         Path::new("/run/netns").join(&self.name)
     }
 
@@ -113,13 +114,13 @@ pub struct NodeLayout {
 }
 
 impl NodeLayout {
-    /// From 1.
+    /// The node's number, counted from 1.
     #[must_use]
     pub fn number(&self) -> u32 {
         u32::from(self.number)
     }
 
-    /// What Kubernetes calls it: `n1`.
+    /// The node's name in Kubernetes, such as `n1`.
     #[must_use]
     pub fn name(&self) -> String {
         format!("n{}", self.number)
@@ -138,33 +139,33 @@ impl NodeLayout {
 
     /// The node's /var/lib/bed: configuration and programs.
     #[must_use]
-    pub fn config(&self) -> PathBuf {
+    pub fn config_dir(&self) -> PathBuf {
         self.var_lib().join("bed")
     }
 
     #[must_use]
-    pub fn log(&self) -> PathBuf {
+    pub fn log_dir(&self) -> PathBuf {
         self.root().join("log")
     }
 
     #[must_use]
-    pub fn run(&self) -> PathBuf {
+    pub fn run_dir(&self) -> PathBuf {
         self.root().join("run")
     }
 
     #[must_use]
-    pub fn network(&self) -> PathBuf {
-        Path::new("/run/netns").join(self.network_name())
+    pub fn netns_path(&self) -> PathBuf {
+        Path::new("/run/netns").join(self.netns_name())
     }
 
     #[must_use]
-    pub fn network_name(&self) -> String {
+    pub fn netns_name(&self) -> String {
         format!("{}-{}", self.bed.name(), self.name())
     }
 
-    /// The bed's end of the cable to the node's `eth0`.
+    /// The name of the bed's end of the veth pair that leads to the node's `eth0`.
     #[must_use]
-    pub fn cable(&self) -> String {
+    pub fn veth_name(&self) -> String {
         format!("v{}", self.name())
     }
 
@@ -205,7 +206,7 @@ mod tests {
         assert_eq!(node.name(), "n2");
         assert_eq!(node.address().to_string(), "10.77.0.12");
         assert_eq!(node.pod_cidr(), "10.88.2.0/24");
-        assert_eq!(node.network(), Path::new("/run/netns/bed-n2"));
+        assert_eq!(node.netns_path(), Path::new("/run/netns/bed-n2"));
         assert_eq!(node.cgroup(), Path::new("kubectl-mariadb-bed/bed/n2"));
         assert!(bed.node(0).is_err());
         assert!(bed.node(MAX_NODES + 1).is_err());
@@ -213,9 +214,10 @@ mod tests {
 
     #[test]
     fn two_beds_share_no_folder() {
-        let (a, b) = (Layout::new("bed").unwrap(), Layout::new("other").unwrap());
+        let a = Layout::new("bed").unwrap();
+        let b = Layout::new("other").unwrap();
         assert!(!a.root().starts_with(b.root()) && !b.root().starts_with(a.root()));
-        assert_ne!(a.network(), b.network());
+        assert_ne!(a.netns_path(), b.netns_path());
         assert_ne!(a.cgroup(), b.cgroup());
     }
 }

@@ -23,7 +23,7 @@ mod status;
 mod template;
 pub mod testing;
 
-pub use bed::{Bed, Options};
-pub use control_plane::{ControlPlane, Part};
+pub use bed::{Bed, UpOptions};
+pub use control_plane::{ControlPlaneComponent, ControlPlaneHandle};
 pub use node::{Node, NodeService, init};
-pub use status::Status;
+pub use status::BedStatus;

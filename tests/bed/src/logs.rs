@@ -7,13 +7,13 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use crate::bed::Bed;
-use crate::command::output;
+use crate::command::run_checked;
 
-/// Of a larger log the end is kept.
-const LIMIT: u64 = 20 << 20;
+/// The maximum size of a copied log. A larger log is cut down to its end.
+const MAX_LOG_BYTES: u64 = 20 << 20;
 
-/// What is asked of the API server: file and arguments.
-const QUESTIONS: [(&str, &[&str]); 3] = [
+/// The kubectl queries whose output is saved: file name and arguments.
+const KUBECTL_DUMPS: [(&str, &[&str]); 3] = [
     (
         "objects.txt",
         &[
@@ -45,25 +45,27 @@ const QUESTIONS: [(&str, &[&str]); 3] = [
     ),
 ];
 
-pub(crate) fn copy(bed: &Bed, folder: &Path) -> Result<()> {
+pub(crate) fn copy_logs(bed: &Bed, folder: &Path) -> Result<()> {
     fs::create_dir_all(folder).with_context(|| {
         format!(
             "The logs have no place because {} cannot be made",
             folder.display()
         )
     })?;
-    copy_tree(&bed.layout().log(), &folder.join("control-plane"))?;
+
+    copy_tree(&bed.layout().log_dir(), &folder.join("control-plane"))?;
     for node in bed.nodes() {
-        let place = folder.join(node.name());
-        copy_tree(&node.layout().log(), &place)?;
+        let node_dir = folder.join(node.name());
+        copy_tree(&node.layout().log_dir(), &node_dir)?;
         copy_tree(
             &node.layout().root().join("var/log/pods"),
-            &place.join("pods"),
+            &node_dir.join("pods"),
         )?;
     }
-    for (file, args) in QUESTIONS {
-        // A dead API server is what may have to be explained.
-        let answer = output(bed.kubectl(args).arg("--request-timeout=10s"));
+
+    for (file, args) in KUBECTL_DUMPS {
+        // The API server may be down, which is then worth recording.
+        let answer = run_checked(bed.kubectl(args).arg("--request-timeout=10s"));
         let text = answer.unwrap_or_else(|cause| format!("{cause:#}\n"));
         fs::write(folder.join(file), text)?;
     }
@@ -81,20 +83,20 @@ fn copy_tree(from: &Path, to: &Path) -> Result<()> {
             copy_tree(&entry.path(), &target)?;
         } else if kind.is_file() {
             fs::create_dir_all(to)?;
-            copy_end(&entry.path(), &target)?;
+            copy_tail(&entry.path(), &target)?;
         }
     }
     Ok(())
 }
 
-fn copy_end(from: &Path, to: &Path) -> Result<()> {
+fn copy_tail(from: &Path, to: &Path) -> Result<()> {
     let Ok(mut file) = File::open(from) else {
         return Ok(());
     };
     let size = file.metadata()?.len();
-    file.seek(SeekFrom::Start(size.saturating_sub(LIMIT)))?;
+    file.seek(SeekFrom::Start(size.saturating_sub(MAX_LOG_BYTES)))?;
     let mut content = Vec::new();
-    file.take(LIMIT).read_to_end(&mut content)?;
+    file.take(MAX_LOG_BYTES).read_to_end(&mut content)?;
     File::create(to)?
         .write_all(&content)
         .with_context(|| format!("{} cannot be written", to.display()))
@@ -107,13 +109,14 @@ mod tests {
     #[test]
     fn trees_are_copied_and_long_logs_lose_their_beginning() {
         let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("from"), folder.path().join("to"));
+        let from = folder.path().join("from");
+        let to = folder.path().join("to");
         fs::create_dir_all(from.join("a/b")).unwrap();
         fs::write(from.join("a/b/short"), "short").unwrap();
         let long = File::create(from.join("long")).unwrap();
-        long.set_len(LIMIT + 10).unwrap();
+        long.set_len(MAX_LOG_BYTES + 10).unwrap();
         copy_tree(&from, &to).unwrap();
         assert_eq!(fs::read(to.join("a/b/short")).unwrap(), b"short");
-        assert_eq!(fs::metadata(to.join("long")).unwrap().len(), LIMIT);
+        assert_eq!(fs::metadata(to.join("long")).unwrap().len(), MAX_LOG_BYTES);
     }
 }

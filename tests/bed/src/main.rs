@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use bed::{Bed, Options};
+use bed::{Bed, UpOptions};
 use clap::{Parser, Subcommand};
 
 /// A real Kubernetes on this machine, for the tests of kubectl-mariadb.
 #[derive(Parser)]
 #[command(bin_name = "cargo bed")]
-struct Args {
+struct BedArgs {
     /// Which bed; each has its own network, nodes and state
     #[arg(long, global = true, default_value = "bed")]
     name: String,
@@ -52,9 +52,9 @@ enum Command {
         command: Vec<String>,
     },
     /// Start here: a Galera cluster in the bed and `kubectl mariadb status` on it
-    Demo(cli::demo::Args),
+    Demo(cli::demo::DemoArgs),
     /// Format, lint and test everything
-    Test(cli::test::Args),
+    Test(cli::test::TestArgs),
     /// Measure speed, memory and size; prints the figures for docs/performance.md
     Bench {
         /// Only these parts: network, loop, dead, fleet, weight
@@ -67,7 +67,7 @@ enum Command {
         action: NodeAction,
     },
     /// Kill the API server, and start it
-    ApiServer { action: ServerAction },
+    ApiServer { action: ApiServerAction },
     /// PID 1 of a node
     #[command(hide = true)]
     NodeInit { node: String, root: PathBuf },
@@ -92,13 +92,13 @@ enum NodeAction {
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
-enum ServerAction {
+enum ApiServerAction {
     Kill,
     Start,
 }
 
 fn main() -> ExitCode {
-    match run(&Args::parse()) {
+    match run(&BedArgs::parse()) {
         Ok(code) => code,
         Err(cause) => {
             eprintln!("bed: {cause:#}");
@@ -107,34 +107,35 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(args: &Args) -> Result<ExitCode> {
+fn run(args: &BedArgs) -> Result<ExitCode> {
     let bed = Bed::open(&args.name)?;
-    if !matches!(&args.command, Command::Demo(demo) if demo.on_own_cluster()) {
+    if !matches!(&args.command, Command::Demo(demo) if demo.uses_own_cluster()) {
         bed::host::require_root()?;
     }
+
     match &args.command {
         Command::Up {
             nodes,
             api_only,
             operator,
         } => {
-            bed.up(&Options {
+            bed.up(&UpOptions {
                 nodes: *nodes,
                 api_only: *api_only,
-                operator: *operator,
-                ..Options::default()
+                with_operator: *operator,
+                ..UpOptions::default()
             })?;
         }
         Command::Down { purge } => bed.down(*purge)?,
         Command::Status => {
             let status = bed.status();
-            // A reader that has seen enough (`| head`) is no failure.
+            // A closed pipe (`| head`) is not a failure.
             let _ = writeln!(std::io::stdout(), "{status}");
-            if !status.complete() {
+            if !status.is_fully_up() {
                 return Ok(ExitCode::FAILURE);
             }
         }
-        Command::Logs { folder } => bed.logs_to(folder)?,
+        Command::Logs { folder } => bed.copy_logs_to(folder)?,
         Command::Shell { command } => cli::shell::run(&bed, command)?,
         Command::Demo(demo) => return cli::demo::run(&bed, demo),
         Command::Test(test) => return cli::test::run(&bed, test),
@@ -144,17 +145,17 @@ fn run(args: &Args) -> Result<ExitCode> {
             match action {
                 NodeAction::Off => node.power_off()?,
                 NodeAction::On => node.power_on()?,
-                NodeAction::Cut => node.cut()?,
-                NodeAction::Heal => node.heal()?,
+                NodeAction::Cut => node.disconnect()?,
+                NodeAction::Heal => node.reconnect()?,
             }
         }
         Command::ApiServer { action } => match action {
-            ServerAction::Kill => bed.api_server().kill()?,
-            ServerAction::Start => bed.api_server().start()?,
+            ApiServerAction::Kill => bed.api_server().kill()?,
+            ApiServerAction::Start => bed.api_server().start()?,
         },
         Command::NodeInit { node, root } => bed::init::run(node, root)?,
         Command::Provisioner => bed::provisioner::run(&bed),
-        Command::Resolve { host } => bed::dns::resolve(host)?,
+        Command::Resolve { host } => bed::dns::check_resolves(host)?,
     }
     Ok(ExitCode::SUCCESS)
 }

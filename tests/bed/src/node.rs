@@ -1,4 +1,4 @@
-//! A node: namespaces of its own around containerd, kubelet and kube-proxy.
+//! A node: containerd, kubelet and kube-proxy in their own namespaces.
 
 mod config;
 pub mod init;
@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use crate::command::{command, output};
-use crate::control_plane::build_of;
+use crate::command::{new_command, run_checked};
+use crate::control_plane::build_fingerprint;
 use crate::layout::NodeLayout;
 use crate::process::{
-    Process, children, read_record, remove_file, spawn_detached, wait_until, write_record,
+    Process, child_pids, read_record, remove_file_if_exists, spawn_detached, wait_until,
+    write_record,
 };
-use crate::service::{Inside, Program, Service, enter_words};
+use crate::service::{Service, ServiceLocation, ServiceSpec, nsenter_node_prefix};
 use crate::{cgroup, host, network, pki};
 
 /// The programs of a node, in the order in which they start.
@@ -45,12 +46,12 @@ impl NodeService {
 pub struct Node {
     layout: NodeLayout,
     /// How many nodes share the machine's memory.
-    sharers: u32,
+    node_count: u32,
 }
 
 impl Node {
-    pub(crate) const fn new(layout: NodeLayout, sharers: u32) -> Self {
-        Self { layout, sharers }
+    pub(crate) const fn new(layout: NodeLayout, node_count: u32) -> Self {
+        Self { layout, node_count }
     }
 
     #[must_use]
@@ -58,184 +59,198 @@ impl Node {
         &self.layout
     }
 
-    /// What Kubernetes calls it: `n1`.
+    /// The node's name in Kubernetes, such as `n1`.
     #[must_use]
     pub fn name(&self) -> String {
         self.layout.name()
     }
 
-    /// The process id, as the host sees it, of the node's PID 1; `None` without power.
+    /// The host PID of the node's PID 1, or `None` if the node is powered off.
     #[must_use]
-    pub fn pid(&self) -> Option<u32> {
-        self.init().map(|init| init.pid)
+    pub fn init_pid(&self) -> Option<u32> {
+        self.init_process().map(|init| init.pid)
     }
 
-    pub(crate) fn init(&self) -> Option<Process> {
-        read_record(&self.init_record()).filter(Process::alive)
+    pub(crate) fn init_process(&self) -> Option<Process> {
+        read_record(&self.init_record_path()).filter(Process::is_alive)
     }
 
-    /// `words` as a command inside the node.
+    /// Builds a command that runs `words` inside the node.
     ///
     /// # Errors
-    /// If the node has no power.
-    pub fn run<S: AsRef<str>>(&self, words: &[S]) -> Result<Command> {
-        let init = self.powered()?;
-        let mut all = enter_words(init.pid);
-        all.extend(words.iter().map(|word| word.as_ref().to_owned()));
-        Ok(command(&all))
+    /// If the node is powered off.
+    pub fn command<S: AsRef<str>>(&self, words: &[S]) -> Result<Command> {
+        let init = self.require_powered_on()?;
+        let mut command_words = nsenter_node_prefix(init.pid);
+        command_words.extend(words.iter().map(|word| word.as_ref().to_owned()));
+        Ok(new_command(&command_words))
     }
 
-    /// The processes of a pod, by its uid, as the host sees them.
+    /// The host PIDs of the processes of the pod with this UID.
     #[must_use]
-    pub fn pod_processes(&self, uid: &str) -> Vec<u32> {
-        cgroup::processes(&self.layout.cgroup(), &format!("pod{uid}"))
+    pub fn pod_pids(&self, uid: &str) -> Vec<u32> {
+        cgroup::find_pids(&self.layout.cgroup(), &format!("pod{uid}"))
     }
 
-    /// Gives the node power, or starts what is missing of a node that has it, and plugs its cable.
-    /// `images` is a containerd root that holds all images; without it the node keeps what it has.
-    /// True if its kubelet was started just now.
+    /// Powers the node on, or starts what is missing if it is already on, and sets its link up.
+    /// `images` is a containerd root that holds all images; without it the node keeps its own.
+    /// Returns whether the kubelet was started by this call.
     ///
     /// # Errors
-    /// If a namespace, a mount or a program is refused.
+    /// If a namespace, a mount or a program cannot be set up.
     pub(crate) fn bring_up(&self, images: Option<&Path>) -> Result<bool> {
-        if self.init().is_some() && self.has_other_images(images) {
+        if self.init_process().is_some() && self.has_other_images(images) {
             self.power_off()?;
         }
-        if self.init().is_none() {
+        if self.init_process().is_none() {
             self.power_off()?;
             self.boot(images)
                 .with_context(|| format!("Node {} cannot be started", self.name()))?;
         } else {
-            network::set_cable(&self.layout, true)?;
+            network::set_link_state(&self.layout, true)?;
         }
+
         self.write_configuration()?;
-        let before = self.service(NodeService::Kubelet).process();
+        let previous_kubelet = self.service(NodeService::Kubelet).process();
         for service in NodeService::ALL {
-            self.start(service)?;
+            self.start_service(service)?;
         }
-        Ok(before != self.service(NodeService::Kubelet).process())
+
+        Ok(previous_kubelet != self.service(NodeService::Kubelet).process())
     }
 
-    /// Gives the node power and starts its programs. Its disk holds what it held before.
+    /// Powers the node on and starts its services. Its disk keeps its contents.
     ///
     /// # Errors
-    /// If a namespace, a mount or a program is refused.
+    /// If a namespace, a mount or a program cannot be set up.
     pub fn power_on(&self) -> Result<()> {
         self.bring_up(None).map(drop)
     }
 
-    /// A power cut: every process and mount of the node is gone at once. Its disk stays.
+    /// Simulates a power failure: every process and mount of the node is gone at once. Its disk is
+    /// kept.
     ///
     /// # Errors
-    /// If something of it cannot be removed.
+    /// If a part of the node cannot be removed.
     pub fn power_off(&self) -> Result<()> {
-        if let Some(init) = self.init() {
+        if let Some(init) = self.init_process() {
             init.kill()?;
         }
-        // Also what was started into it from outside, and a PID 1 whose record was lost.
-        for left in network::inhabitants(&self.layout.network()) {
-            left.kill()?;
+        // Also kill processes that were started into the node from outside, and a PID 1 whose
+        // record was lost.
+        for leftover in network::processes_in_namespace(&self.layout.netns_path()) {
+            leftover.kill()?;
         }
-        network::node_down(&self.layout);
-        cgroup::remove(&self.layout.cgroup())?;
-        remove_file(&self.init_record())
+        network::remove_node_network(&self.layout);
+        cgroup::remove_group(&self.layout.cgroup())?;
+        remove_file_if_exists(&self.init_record_path())
     }
 
-    /// Pulls the node's network cable.
+    /// Disconnects the node from the network, like pulling its cable.
     ///
     /// # Errors
-    /// If the node has no power.
-    pub fn cut(&self) -> Result<()> {
-        self.powered()?;
-        network::set_cable(&self.layout, false)
+    /// If the node is powered off.
+    pub fn disconnect(&self) -> Result<()> {
+        self.require_powered_on()?;
+        network::set_link_state(&self.layout, false)
     }
 
-    /// Plugs the node's network cable in again.
+    /// Reconnects the node to the network.
     ///
     /// # Errors
-    /// If the node has no power.
-    pub fn heal(&self) -> Result<()> {
-        self.powered()?;
-        network::set_cable(&self.layout, true)
+    /// If the node is powered off.
+    pub fn reconnect(&self) -> Result<()> {
+        self.require_powered_on()?;
+        network::set_link_state(&self.layout, true)
     }
 
     /// Kills one of the node's programs; its containers keep running.
     ///
     /// # Errors
     /// If it does not end.
-    pub fn kill(&self, service: NodeService) -> Result<()> {
+    pub fn kill_service(&self, service: NodeService) -> Result<()> {
         self.service(service).kill()
     }
 
-    /// Starts one of the node's programs, if it does not run.
+    /// Starts one of the node's services if it is not running.
     ///
     /// # Errors
-    /// If the node has no power or the program ends at once.
-    pub fn start(&self, service: NodeService) -> Result<()> {
-        let init = self.powered()?;
+    /// If the node is powered off or the program exits at once.
+    pub fn start_service(&self, service: NodeService) -> Result<()> {
+        let init = self.require_powered_on()?;
         let program = self.program(service, &init)?;
-        let running = self.service(service);
+        let handle = self.service(service);
+
         match service {
             NodeService::Containerd => {
                 let socket = format!("/proc/{}/root/run/containerd/containerd.sock", init.pid);
-                running.start(&program)?;
-                running.wait_ready(Duration::from_secs(30), || Path::new(&socket).exists())
+                handle.start(&program)?;
+                handle.wait_ready(Duration::from_secs(30), || Path::new(&socket).exists())
             }
-            // The socket exists a moment before its server responds ("server is not initialized yet"), and a kubelet that connects in
-            // between exits.
+            // The socket exists a moment before its server responds ("server is not initialized
+            // yet"), and a kubelet that connects in between exits.
             NodeService::Kubelet => {
-                running.start_until_ready(&program, 5, Duration::from_secs(60), || {
-                    kubelet_listens(&init)
+                handle.start_until_ready(&program, 5, Duration::from_secs(60), || {
+                    is_kubelet_listening(&init)
                 })
             }
-            NodeService::Proxy => running.start(&program),
+            NodeService::Proxy => handle.start(&program),
         }
     }
 
     #[must_use]
-    pub fn running(&self, service: NodeService) -> bool {
+    pub fn is_running(&self, service: NodeService) -> bool {
         self.service(service).process().is_some()
     }
 
     pub(crate) fn service(&self, service: NodeService) -> Service {
-        Service::new(service.name(), &self.layout.run(), &self.layout.log())
+        Service::new(
+            service.name(),
+            &self.layout.run_dir(),
+            &self.layout.log_dir(),
+        )
     }
 
-    fn program(&self, service: NodeService, init: &Process) -> Result<Program> {
-        let place = |file: &str| format!("{}/{file}", config::FOLDER);
+    fn program(&self, service: NodeService, init: &Process) -> Result<ServiceSpec> {
+        let config_path = |file: &str| format!("{}/{file}", config::CONFIG_DIR);
         let (program, files): (String, &[&str]) = match service {
             NodeService::Containerd => (String::from("containerd"), &["containerd.toml"]),
-            NodeService::Kubelet => (place("bin/kubelet"), &["kubelet.yaml"]),
-            NodeService::Proxy => (place("bin/kube-proxy"), &["proxy.yaml"]),
+            NodeService::Kubelet => (config_path("bin/kubelet"), &["kubelet.yaml"]),
+            NodeService::Proxy => (config_path("bin/kube-proxy"), &["proxy.yaml"]),
         };
-        let mut words = vec![program];
+
+        let mut command_line = vec![program];
         match service {
             NodeService::Containerd => {
-                words.extend([String::from("--config"), place(files[0])]);
-                words.extend([String::from("--log-level"), String::from("warn")]);
+                command_line.extend([String::from("--config"), config_path(files[0])]);
+                command_line.extend([String::from("--log-level"), String::from("warn")]);
             }
-            NodeService::Kubelet => words.extend(self.kubelet_flags()),
-            NodeService::Proxy => words.push(format!("--config={}", place(files[0]))),
+            NodeService::Kubelet => command_line.extend(self.kubelet_flags()),
+            NodeService::Proxy => command_line.push(format!("--config={}", config_path(files[0]))),
         }
-        let folder = self.layout.config();
-        let mut configuration = vec![build_of(&folder.join("bin/kubelet"))];
+
+        let folder = self.layout.config_dir();
+        let mut configuration = vec![build_fingerprint(&folder.join("bin/kubelet"))];
         for file in files {
             configuration.push(fs::read_to_string(folder.join(file))?);
         }
-        Ok(Program {
-            inside: Inside::Node(init.clone()),
-            words,
+
+        Ok(ServiceSpec {
+            location: ServiceLocation::Node(init.clone()),
+            command_line,
             configuration,
         })
     }
 
     fn kubelet_flags(&self) -> Vec<String> {
-        let (name, number, folder) = (self.name(), self.layout.number(), config::FOLDER);
+        let name = self.name();
+        let number = self.layout.number();
+        let folder = config::CONFIG_DIR;
         vec![
             format!("--config={folder}/kubelet.yaml"),
             format!(
                 "--kubeconfig={folder}/{}.conf",
-                pki::node_file(&self.layout)
+                pki::node_file_stem(&self.layout)
             ),
             format!("--hostname-override={name}"),
             format!("--node-ip={}", self.layout.address()),
@@ -250,10 +265,10 @@ impl Node {
     fn boot(&self, images: Option<&Path>) -> Result<()> {
         let root = self.layout.root();
         let folders = [
-            self.layout.log(),
-            self.layout.run(),
-            self.layout.config().join("cni"),
-            self.layout.config().join("bin"),
+            self.layout.log_dir(),
+            self.layout.run_dir(),
+            self.layout.config_dir().join("cni"),
+            self.layout.config_dir().join("bin"),
             self.layout.var_lib().join("kubelet"),
             root.join("var/log/pods"),
             root.join("var/log/containers"),
@@ -261,34 +276,38 @@ impl Node {
         for folder in folders {
             fs::create_dir_all(folder)?;
         }
+
         if let Some(images) = images.filter(|_| self.has_other_images(images)) {
-            self.fill(images)?;
+            self.install_images(images)?;
         }
-        cgroup::make(&self.layout.cgroup())?;
-        network::node_up(&self.layout)?;
-        let ready = self.layout.var_lib().join(init::READY);
-        remove_file(&ready)?;
+        cgroup::create_group(&self.layout.cgroup())?;
+        network::create_node_network(&self.layout)?;
+
+        let ready_file = self.layout.var_lib().join(init::READY_FILE);
+        remove_file_if_exists(&ready_file)?;
         let init = self.spawn_init(&root)?;
-        write_record(&self.init_record(), &init)?;
-        wait_until(Duration::from_secs(20), || ready.exists() || !init.alive());
-        if !ready.exists() || !init.alive() {
-            bail!(self.init_ended());
+        write_record(&self.init_record_path(), &init)?;
+        wait_until(Duration::from_secs(20), || {
+            ready_file.exists() || !init.is_alive()
+        });
+        if !ready_file.exists() || !init.is_alive() {
+            bail!(self.init_failure_message());
         }
         Ok(())
     }
 
-    fn init_ended(&self) -> String {
-        let log = fs::read_to_string(self.init_log()).unwrap_or_default();
-        let last = log.lines().rev().find(|line| !line.trim().is_empty());
+    fn init_failure_message(&self) -> String {
+        let log = fs::read_to_string(self.init_log_path()).unwrap_or_default();
+        let last_line = log.lines().rev().find(|line| !line.trim().is_empty());
         format!(
             "Its PID 1 ended or hangs; it said: {}",
-            last.unwrap_or("nothing")
+            last_line.unwrap_or("nothing")
         )
     }
 
     fn spawn_init(&self, root: &Path) -> Result<Process> {
-        let enter = format!("--net={}", self.layout.network().display());
-        let apart = [
+        let netns_flag = format!("--net={}", self.layout.netns_path().display());
+        let unshare_words = [
             "unshare",
             "--pid",
             "--mount",
@@ -298,80 +317,88 @@ impl Node {
             "--propagation",
             "unchanged",
         ];
-        let mut command = command(&[&["nsenter", &enter], &apart[..]].concat());
-        let bed = self.layout.bed.bin().join("bed");
+        let mut command = new_command(&[&["nsenter", &netns_flag], &unshare_words[..]].concat());
+        let bed = self.layout.bed.bin_dir().join("bed");
         command.arg(bed).arg("node-init").arg(self.name()).arg(root);
-        let parent = spawn_detached(&command, &self.init_log())?;
+        let parent = spawn_detached(&command, &self.init_log_path())?;
+
         let mut init = None;
         wait_until(Duration::from_secs(10), || {
-            init = children(parent).first().and_then(|pid| Process::of(*pid));
-            init.is_some() || Process::of(parent).is_none()
+            init = child_pids(parent)
+                .first()
+                .and_then(|pid| Process::from_pid(*pid));
+            init.is_some() || Process::from_pid(parent).is_none()
         });
-        init.with_context(|| self.init_ended())
+        init.with_context(|| self.init_failure_message())
     }
 
-    /// Writes what the programs read, and places the programs themselves: the bed's folder is
-    /// hidden inside the node.
+    /// Writes the configuration of the node's services and installs their binaries, because the
+    /// bed's folder is hidden inside the node.
     fn write_configuration(&self) -> Result<()> {
-        let folder = self.layout.config();
-        let total = host::memory("MemTotal")?;
-        let reserved = total - total / u64::from(self.sharers.max(1));
-        for (file, content) in config::files(&self.layout, reserved) {
+        let folder = self.layout.config_dir();
+        let total = host::meminfo_bytes("MemTotal")?;
+        let reserved = total - total / u64::from(self.node_count.max(1));
+        for (file, content) in config::render_files(&self.layout, reserved) {
             fs::write(folder.join(file), content)?;
         }
-        pki::make_node(&self.layout)?;
-        let own = pki::node_file(&self.layout);
-        let pki = self.layout.bed.pki();
+
+        pki::ensure_node_certificate(&self.layout)?;
+        let file_stem = pki::node_file_stem(&self.layout);
+        let pki = self.layout.bed.pki_dir();
         let files = [
             String::from("ca.crt"),
             String::from("proxy.conf"),
-            format!("{own}.crt"),
-            format!("{own}.key"),
-            format!("{own}.conf"),
+            format!("{file_stem}.crt"),
+            format!("{file_stem}.key"),
+            format!("{file_stem}.conf"),
         ];
         for file in files {
             fs::copy(pki.join(&file), folder.join(&file))
                 .with_context(|| format!("{file} cannot be copied to node {}", self.name()))?;
         }
+
         for program in ["kubelet", "kube-proxy"] {
-            let from = self.layout.bed.bin().join(program);
-            place_program(&from, &folder.join("bin").join(program))?;
+            let from = self.layout.bed.bin_dir().join(program);
+            install_program(&from, &folder.join("bin").join(program))?;
         }
         Ok(())
     }
 
     fn has_other_images(&self, images: Option<&Path>) -> bool {
-        let has = fs::read_to_string(self.images_record()).unwrap_or_default();
-        images.is_some_and(|images| Path::new(&has) != images)
+        let current_images = fs::read_to_string(self.images_record_path()).unwrap_or_default();
+        images.is_some_and(|images| Path::new(&current_images) != images)
     }
 
     /// Gives the node's containerd the images of `template`: hard links to the content, which is
     /// never written to, and copies of the databases.
-    fn fill(&self, template: &Path) -> Result<()> {
+    fn install_images(&self, template: &Path) -> Result<()> {
         let root = self.layout.var_lib().join("containerd");
-        remove_file(&self.images_record())?;
-        clear(&root)?;
+        remove_file_if_exists(&self.images_record_path())?;
+        remove_dir_if_exists(&root)?;
+
         let from = template.join("root");
-        if output(command(&["cp", "-al"]).args([&from, &root])).is_err() {
+        if run_checked(new_command(&["cp", "-al"]).args([&from, &root])).is_err() {
             // The cache is on another file system.
-            clear(&root)?;
-            output(command(&["cp", "-a", "--reflink=auto"]).args([&from, &root]))?;
+            remove_dir_if_exists(&root)?;
+            run_checked(new_command(&["cp", "-a", "--reflink=auto"]).args([&from, &root]))?;
         }
-        let databases = output(command(&["find"]).arg(&from).args(["-name", "*.db"]))?;
+
+        let databases = run_checked(new_command(&["find"]).arg(&from).args(["-name", "*.db"]))?;
         for database in databases.lines() {
             let target = root.join(Path::new(database).strip_prefix(&from)?);
-            remove_file(&target)?;
+            remove_file_if_exists(&target)?;
             fs::copy(database, target)?;
         }
+
         fs::write(
-            self.images_record(),
+            self.images_record_path(),
             template.as_os_str().as_encoded_bytes(),
         )?;
         Ok(())
     }
 
-    fn powered(&self) -> Result<Process> {
-        self.init().with_context(|| {
+    fn require_powered_on(&self) -> Result<Process> {
+        self.init_process().with_context(|| {
             format!(
                 "Node {} cannot do this because it has no power; give it power first.",
                 self.name()
@@ -379,20 +406,20 @@ impl Node {
         })
     }
 
-    fn init_record(&self) -> PathBuf {
-        self.layout.run().join("init.json")
+    fn init_record_path(&self) -> PathBuf {
+        self.layout.run_dir().join("init.json")
     }
 
-    fn init_log(&self) -> PathBuf {
-        self.layout.log().join("init.log")
+    fn init_log_path(&self) -> PathBuf {
+        self.layout.log_dir().join("init.log")
     }
 
-    fn images_record(&self) -> PathBuf {
+    fn images_record_path(&self) -> PathBuf {
         self.layout.root().join("images")
     }
 }
 
-fn clear(folder: &Path) -> Result<()> {
+fn remove_dir_if_exists(folder: &Path) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder)
             .with_context(|| format!("{} cannot be removed", folder.display()))?;
@@ -400,9 +427,9 @@ fn clear(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Whether something listens at the health endpoint of a kubelet, which it opens once it
-/// has spoken with containerd; it needs no API server for that.
-fn kubelet_listens(init: &Process) -> bool {
+/// Whether the kubelet listens on its health port. It opens the port once it has reached
+/// containerd, and needs no API server for that.
+fn is_kubelet_listening(init: &Process) -> bool {
     let sockets = fs::read_to_string(format!("/proc/{}/net/tcp", init.pid)).unwrap_or_default();
     let address = format!("0100007F:{:04X}", config::KUBELET_HEALTH_PORT);
     sockets.lines().any(|line| {
@@ -411,26 +438,28 @@ fn kubelet_listens(init: &Process) -> bool {
     })
 }
 
-/// Makes `to` the same file as `from`: a hard link, so that it costs nothing, or a copy.
-pub(crate) fn place_program(from: &Path, to: &Path) -> Result<()> {
+/// Installs the program `from` as `to`: as a hard link if possible, otherwise as a copy.
+pub(crate) fn install_program(from: &Path, to: &Path) -> Result<()> {
     use std::os::unix::fs::MetadataExt;
-    let wanted = fs::metadata(from)
+    let source = fs::metadata(from)
         .with_context(|| format!("The program {} is not there", from.display()))?;
-    if let Ok(there) = fs::metadata(to) {
-        let same = there.ino() == wanted.ino() && there.dev() == wanted.dev();
-        let copied = there.size() == wanted.size() && there.modified()? == wanted.modified()?;
-        if same || copied {
+    if let Ok(existing) = fs::metadata(to) {
+        let is_same_file = existing.ino() == source.ino() && existing.dev() == source.dev();
+        let is_copy =
+            existing.size() == source.size() && existing.modified()? == source.modified()?;
+        if is_same_file || is_copy {
             return Ok(());
         }
     }
+
     // A running program cannot be written to, but its name can be given to another file.
-    remove_file(to)?;
+    remove_file_if_exists(to)?;
     if fs::hard_link(fs::canonicalize(from)?, to).is_err() {
         fs::copy(from, to).with_context(|| format!("{} cannot be written", to.display()))?;
         fs::File::options()
             .write(true)
             .open(to)?
-            .set_modified(wanted.modified()?)?;
+            .set_modified(source.modified()?)?;
     }
     Ok(())
 }
@@ -442,15 +471,16 @@ mod tests {
     #[test]
     fn a_program_is_placed_once_and_replaced_when_it_changed() {
         let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("a"), folder.path().join("b"));
+        let from = folder.path().join("a");
+        let to = folder.path().join("b");
         fs::write(&from, "one").unwrap();
-        place_program(&from, &to).unwrap();
-        place_program(&from, &to).unwrap();
+        install_program(&from, &to).unwrap();
+        install_program(&from, &to).unwrap();
         assert_eq!(fs::read(&to).unwrap(), b"one");
-        remove_file(&from).unwrap();
+        remove_file_if_exists(&from).unwrap();
         fs::write(&from, "other").unwrap();
-        place_program(&from, &to).unwrap();
+        install_program(&from, &to).unwrap();
         assert_eq!(fs::read(&to).unwrap(), b"other");
-        assert!(place_program(&folder.path().join("absent"), &to).is_err());
+        assert!(install_program(&folder.path().join("absent"), &to).is_err());
     }
 }

@@ -7,17 +7,17 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use crate::cache::{Cache, digest};
-use crate::command::{command, output, output_of_input};
+use crate::command::{new_command, run_checked, run_with_input};
 use crate::process::wait_until;
-use crate::progress::{Progress, Step};
+use crate::progress::{ProgressReporter, ProgressStep};
 use crate::{Bed, Node, components, images};
 
-/// Everything of it that its module does not hold ready.
+/// The operator's manifests that its Go module does not ship.
 const MANIFEST: &str = include_str!("operator.yaml");
 
-/// Its names in the generated manifests, and what they are called here. The annotation shows the cert-controller which
-/// webhooks are its own.
-const NAMES: [(&str, &str); 4] = [
+/// Replacements in the generated manifests: original text and the bed's text. The annotation tells
+/// the cert-controller which webhooks it owns.
+const MANIFEST_REPLACEMENTS: [(&str, &str); 4] = [
     ("name: manager-role", "name: mariadb-operator"),
     (
         "name: validating-webhook-configuration",
@@ -27,59 +27,62 @@ const NAMES: [(&str, &str); 4] = [
     ("namespace: system", "namespace: mariadb-operator"),
 ];
 
-/// An object that only its webhook knows to be wrong: two ways of high availability at once.
-const REFUSED: &str = r#"{"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB",
+/// A MariaDB object that only the webhook rejects, because it enables both Galera and replication.
+const INVALID_MARIADB: &str = r#"{"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB",
     "metadata": {"name": "refused", "namespace": "mariadb-operator"},
     "spec": {"replicas": 3, "storage": {"size": "1Gi"}, "galera": {"enabled": true}, "replication": {"enabled": true}}}"#;
 
-const USUAL: Duration = Duration::from_secs(15);
+const USUAL_INSTALL_DURATION: Duration = Duration::from_secs(15);
 
-/// Brings mariadb-operator up in a running bed, or what is missing of it, and waits until its webhook judges.
+/// Installs mariadb-operator, or what is missing of it, in a running bed, and waits until its
+/// webhook validates objects.
 ///
 /// # Errors
 /// If it cannot be built, the bed has no nodes, or a part of it does not become ready.
-pub fn install(bed: &Bed, progress: &Progress) -> Result<()> {
+pub fn install_operator(bed: &Bed, progress: &ProgressReporter) -> Result<()> {
     let cache = Cache::open()?;
-    let built = components::operator(&cache, progress)?;
-    let image = images::operator(&cache, progress)?;
+    let built = components::ensure_operator(&cache, progress)?;
+    let image = images::ensure_operator_archive(&cache, progress)?;
     ensure!(
         !bed.nodes().is_empty(),
         "mariadb-operator needs nodes to run on; bring the bed up without --api-only."
     );
-    progress.during(
-        format!("starting mariadb-operator {}", components::OPERATOR),
-        Some(USUAL),
+
+    progress.run_step(
+        format!("starting mariadb-operator {}", components::OPERATOR_VERSION),
+        Some(USUAL_INSTALL_DURATION),
         |step| {
-            // Where the image is there already this takes a moment, and a node may be new.
+            // Always import: a node may be new, and it is quick if the image is already there.
             bed.nodes()
                 .iter()
-                .try_for_each(|node| import(node, &image))?;
-            apply(bed, &built, step)?;
-            wait(bed, step)
+                .try_for_each(|node| import_image(node, &image))?;
+            apply_manifests(bed, &built, step)?;
+            wait_until_ready(bed, step)
         },
     )
 }
 
-/// Whether it has been brought up in this bed before.
-pub(crate) fn is_wanted(bed: &Bed) -> bool {
-    record(bed).exists()
+/// Whether the operator has been installed in this bed before.
+pub(crate) fn was_installed(bed: &Bed) -> bool {
+    record_path(bed).exists()
 }
 
-/// Says which manifests were applied.
-fn record(bed: &Bed) -> PathBuf {
+/// The file that holds the digest of the applied manifests.
+fn record_path(bed: &Bed) -> PathBuf {
     bed.layout().root().join("operator")
 }
 
-/// Gives the image to the node's containerd.
-fn import(node: &Node, image: &Path) -> Result<()> {
-    let init = node.pid().with_context(|| {
+/// Imports the image into the node's containerd.
+fn import_image(node: &Node, image: &Path) -> Result<()> {
+    let init_pid = node.init_pid().with_context(|| {
         format!(
             "Node {} cannot get the operator's image because it has no power.",
             node.name()
         )
     })?;
-    let socket = format!("/proc/{init}/root/run/containerd/containerd.sock");
-    let mut import = command(&[
+
+    let socket = format!("/proc/{init_pid}/root/run/containerd/containerd.sock");
+    let mut import = new_command(&[
         "ctr",
         "--address",
         &socket,
@@ -90,17 +93,17 @@ fn import(node: &Node, image: &Path) -> Result<()> {
         "--snapshotter",
         "overlayfs",
     ]);
-    output(import.arg(image))
+    run_checked(import.arg(image))
         .with_context(|| format!("Node {} cannot take the operator's image", node.name()))
         .map(drop)
 }
 
-fn apply(bed: &Bed, built: &Path, step: &Step) -> Result<()> {
+fn apply_manifests(bed: &Bed, built: &Path, step: &ProgressStep) -> Result<()> {
     let read = |file: &str| {
         fs::read_to_string(built.join(file))
             .with_context(|| format!("The operator's {file} cannot be read"))
     };
-    let own = NAMES.iter().fold(
+    let objects = MANIFEST_REPLACEMENTS.iter().fold(
         format!(
             "{MANIFEST}---\n{}---\n{}",
             read("role.yaml")?,
@@ -108,54 +111,59 @@ fn apply(bed: &Bed, built: &Path, step: &Step) -> Result<()> {
         ),
         |text, (from, to)| text.replace(from, to),
     );
-    let kinds = read("crds.yaml")?;
-    let (record, wanted) = (record(bed), digest([kinds.as_str(), own.as_str()]));
-    if fs::read_to_string(&record).is_ok_and(|applied| applied == wanted) {
+    let crds = read("crds.yaml")?;
+
+    let record = record_path(bed);
+    let wanted_digest = digest([crds.as_str(), objects.as_str()]);
+    if fs::read_to_string(&record).is_ok_and(|applied| applied == wanted_digest) {
         return Ok(());
     }
-    // The kinds are too large for the annotation of a client-side apply.
-    let apply = [
+
+    // The CRDs are too large for the annotation of a client-side apply.
+    let apply_args = [
         "apply",
         "--server-side",
         "--force-conflicts",
         "--filename=-",
     ];
-    step.note("kinds");
-    output_of_input(&mut bed.kubectl(&apply), &kinds)
+    step.set_detail("kinds");
+    run_with_input(&mut bed.kubectl(&apply_args), &crds)
         .context("The operator's kinds cannot be made")?;
-    step.note("objects");
-    output_of_input(&mut bed.kubectl(&apply), &own)
+    step.set_detail("objects");
+    run_with_input(&mut bed.kubectl(&apply_args), &objects)
         .context("The operator's objects cannot be made")?;
-    Ok(fs::write(record, wanted)?)
+    Ok(fs::write(record, wanted_digest)?)
 }
 
-fn wait(bed: &Bed, step: &Step) -> Result<()> {
-    for part in [
+fn wait_until_ready(bed: &Bed, step: &ProgressStep) -> Result<()> {
+    for deployment in [
         "mariadb-operator-cert-controller",
         "mariadb-operator-webhook",
         "mariadb-operator",
     ] {
-        step.note(part);
+        step.set_detail(deployment);
         let rollout = [
             "--namespace=mariadb-operator",
             "rollout",
             "status",
             "--timeout=120s",
-            &format!("deployment/{part}"),
+            &format!("deployment/{deployment}"),
         ];
-        output(&mut bed.kubectl(&rollout))
-            .with_context(|| format!("The part {part} of the operator does not become ready"))?;
+        run_checked(&mut bed.kubectl(&rollout)).with_context(|| {
+            format!("The part {deployment} of the operator does not become ready")
+        })?;
     }
-    let mut said = String::new();
-    let judges = wait_until(Duration::from_secs(60), || {
+
+    let mut response = String::new();
+    let is_validating = wait_until(Duration::from_secs(60), || {
         let create = ["create", "--dry-run=server", "--filename=-"];
-        said = output_of_input(&mut bed.kubectl(&create), REFUSED)
+        response = run_with_input(&mut bed.kubectl(&create), INVALID_MARIADB)
             .map_or_else(|why| format!("{why:#}"), |_| String::new());
-        said.contains("denied the request")
+        response.contains("denied the request")
     });
     ensure!(
-        judges,
-        "The operator's webhook does not judge what the API server sends it; the last response: {said}"
+        is_validating,
+        "The operator's webhook does not judge what the API server sends it; the last response: {response}"
     );
     Ok(())
 }
@@ -171,7 +179,10 @@ mod tests {
             .filter(|line| line.contains("bed.local/mariadb-operator:"))
             .collect();
         assert_eq!(images.len(), 4);
-        let ours = format!("bed.local/mariadb-operator:{}", components::OPERATOR);
+        let ours = format!(
+            "bed.local/mariadb-operator:{}",
+            components::OPERATOR_VERSION
+        );
         assert!(
             images.iter().all(|line| line.ends_with(&ours)),
             "{images:?}"

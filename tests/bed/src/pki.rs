@@ -1,4 +1,5 @@
-//! Keys, certificates and kubeconfigs of a bed: one authority, P-256, nothing that leaves the machine.
+//! Keys, certificates and kubeconfigs of a bed: one authority, P-256, nothing that leaves the
+//! machine.
 
 use std::fs;
 use std::io::Write;
@@ -12,13 +13,14 @@ use rcgen::{
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
 };
 
-use crate::layout::{API_ADDRESS, API_PORT, API_SERVICE, Layout, NodeLayout};
+use crate::layout::{API_ADDRESS, API_PORT, API_SERVICE_ADDRESS, Layout, NodeLayout};
 
-/// Whose certificate it is: user name, group, and the names it serves under.
+/// The subject of a certificate: user name, group, and the DNS names and addresses that it is valid
+/// for.
 struct Subject {
     name: String,
     group: Option<&'static str>,
-    dns: Vec<String>,
+    dns_names: Vec<String>,
     addresses: Vec<IpAddr>,
 }
 
@@ -27,13 +29,14 @@ impl Subject {
         Self {
             name: name.to_owned(),
             group,
-            dns: Vec::new(),
+            dns_names: Vec::new(),
             addresses: Vec::new(),
         }
     }
 }
 
-/// Clients of the API server: file name, user, group. Kubernetes' own roles are bound to these names.
+/// Clients of the API server: file name, user, group. Kubernetes' own roles are bound to these
+/// names.
 const CLIENTS: [(&str, &str, Option<&str>); 5] = [
     ("admin", "admin", Some("system:masters")),
     (
@@ -46,18 +49,19 @@ const CLIENTS: [(&str, &str, Option<&str>); 5] = [
     ("proxy", "system:kube-proxy", None),
 ];
 
-/// Makes what is missing of the bed's keys and certificates.
+/// Creates the bed's keys and certificates that do not exist yet.
 ///
 /// # Errors
 /// If a file cannot be read or written.
-pub(crate) fn make(bed: &Layout) -> Result<()> {
-    let pki = bed.pki();
+pub(crate) fn ensure_bed_certificates(bed: &Layout) -> Result<()> {
+    let pki = bed.pki_dir();
     fs::create_dir_all(&pki)?;
-    let authority = authority(&pki)?;
+    let authority = load_or_create_ca(&pki)?;
     for (file, user, group) in CLIENTS {
-        issue(&pki, file, &Subject::client(user, group), &authority)?;
+        issue_certificate(&pki, file, &Subject::client(user, group), &authority)?;
     }
-    let of_service = [
+
+    let service_names = [
         "kubernetes",
         "kubernetes.default",
         "kubernetes.default.svc",
@@ -65,82 +69,98 @@ pub(crate) fn make(bed: &Layout) -> Result<()> {
         "localhost",
     ];
     let api_server = Subject {
-        dns: of_service.map(String::from).to_vec(),
+        dns_names: service_names.map(String::from).to_vec(),
         addresses: vec![
             IpAddr::from([127, 0, 0, 1]),
-            API_SERVICE.into(),
+            API_SERVICE_ADDRESS.into(),
             API_ADDRESS.into(),
         ],
         ..Subject::client("kube-apiserver", None)
     };
-    issue(&pki, "apiserver", &api_server, &authority)?;
+    issue_certificate(&pki, "apiserver", &api_server, &authority)?;
+
     if !pki.join("service-accounts.pub").exists() {
         let key = KeyPair::generate()?;
-        write(&pki.join("service-accounts.key"), &key.serialize_pem())?;
-        write(&pki.join("service-accounts.pub"), &key.public_key_pem())?;
+        write_private_file(&pki.join("service-accounts.key"), &key.serialize_pem())?;
+        write_private_file(&pki.join("service-accounts.pub"), &key.public_key_pem())?;
     }
+
     let admin = pki.join("admin.conf");
-    fs::copy(&admin, kubeconfig(bed))
+    fs::copy(&admin, admin_kubeconfig_path(bed))
         .with_context(|| format!("{} cannot be copied", admin.display()))?;
     Ok(())
 }
 
-/// Makes what is missing of a node's keys and certificates: one pair for both the kubelet's client and its server side, so no request has
-/// to be approved.
+/// Creates a node's key and certificate if they do not exist yet. One pair serves the kubelet as
+/// client and as server, so no signing request has to be approved.
 ///
 /// # Errors
 /// If a file cannot be read or written.
-pub(crate) fn make_node(node: &NodeLayout) -> Result<()> {
-    let pki = node.bed.pki();
+pub(crate) fn ensure_node_certificate(node: &NodeLayout) -> Result<()> {
+    let pki = node.bed.pki_dir();
     let subject = Subject {
-        dns: vec![node.name()],
+        dns_names: vec![node.name()],
         addresses: vec![node.address().into()],
         ..Subject::client(
             &format!("system:node:{}", node.name()),
             Some("system:nodes"),
         )
     };
-    issue(&pki, &node_file(node), &subject, &authority(&pki)?)
+    issue_certificate(
+        &pki,
+        &node_file_stem(node),
+        &subject,
+        &load_or_create_ca(&pki)?,
+    )
 }
 
-/// Stem of a node's key, certificate and kubeconfig in [`Layout::pki`].
-pub(crate) fn node_file(node: &NodeLayout) -> String {
+/// The file stem of a node's key, certificate and kubeconfig in [`Layout::pki_dir`].
+pub(crate) fn node_file_stem(node: &NodeLayout) -> String {
     format!("node-{}", node.name())
 }
 
 /// The administrator's kubeconfig.
-pub(crate) fn kubeconfig(bed: &Layout) -> PathBuf {
+pub(crate) fn admin_kubeconfig_path(bed: &Layout) -> PathBuf {
     bed.root().join("kubeconfig")
 }
 
-fn authority(pki: &Path) -> Result<Issuer<'static, KeyPair>> {
-    let (key_file, certificate_file) = (pki.join("ca.key"), pki.join("ca.crt"));
+fn load_or_create_ca(pki: &Path) -> Result<Issuer<'static, KeyPair>> {
+    let key_file = pki.join("ca.key");
+    let certificate_file = pki.join("ca.crt");
     if certificate_file.exists() {
         let key = KeyPair::from_pem(&fs::read_to_string(&key_file)?)?;
         let certificate = fs::read_to_string(&certificate_file)?;
         return Ok(Issuer::from_ca_cert_pem(&certificate, key)?);
     }
+
     let mut params = CertificateParams::default();
-    params.distinguished_name = named("bed-ca", None);
+    params.distinguished_name = distinguished_name("bed-ca", None);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![
         KeyUsagePurpose::KeyCertSign,
         KeyUsagePurpose::DigitalSignature,
     ];
-    let made = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
-    write(&key_file, &made.key().serialize_pem())?;
-    write(&certificate_file, &made.pem())?;
-    authority(pki)
+
+    let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+    write_private_file(&key_file, &issuer.key().serialize_pem())?;
+    write_private_file(&certificate_file, &issuer.pem())?;
+    load_or_create_ca(pki)
 }
 
 /// Writes `<file>.key`, `<file>.crt` and the kubeconfig `<file>.conf` that uses them.
-fn issue(pki: &Path, file: &str, subject: &Subject, authority: &Issuer<'_, KeyPair>) -> Result<()> {
-    let place = |extension: &str| pki.join(format!("{file}.{extension}"));
-    if place("conf").exists() {
+fn issue_certificate(
+    pki: &Path,
+    file: &str,
+    subject: &Subject,
+    authority: &Issuer<'_, KeyPair>,
+) -> Result<()> {
+    let path_for = |extension: &str| pki.join(format!("{file}.{extension}"));
+    if path_for("conf").exists() {
         return Ok(());
     }
-    let mut params = CertificateParams::new(subject.dns.clone())?;
-    params.distinguished_name = named(&subject.name, subject.group);
+
+    let mut params = CertificateParams::new(subject.dns_names.clone())?;
+    params.distinguished_name = distinguished_name(&subject.name, subject.group);
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![
         ExtendedKeyUsagePurpose::ServerAuth,
@@ -148,13 +168,14 @@ fn issue(pki: &Path, file: &str, subject: &Subject, authority: &Issuer<'_, KeyPa
     ];
     let addresses = subject.addresses.iter().copied().map(SanType::IpAddress);
     params.subject_alt_names.extend(addresses);
+
     let key = KeyPair::generate()?;
     let certificate = params.signed_by(&key, authority)?;
-    write(&place("key"), &key.serialize_pem())?;
-    write(&place("crt"), &certificate.pem())?;
-    write(
-        &place("conf"),
-        &client_configuration(
+    write_private_file(&path_for("key"), &key.serialize_pem())?;
+    write_private_file(&path_for("crt"), &certificate.pem())?;
+    write_private_file(
+        &path_for("conf"),
+        &render_kubeconfig(
             &pki.join("ca.crt"),
             &certificate.pem(),
             &key.serialize_pem(),
@@ -162,7 +183,7 @@ fn issue(pki: &Path, file: &str, subject: &Subject, authority: &Issuer<'_, KeyPa
     )
 }
 
-fn client_configuration(authority: &Path, certificate: &str, key: &str) -> Result<String> {
+fn render_kubeconfig(authority: &Path, certificate: &str, key: &str) -> Result<String> {
     let authority = fs::read_to_string(authority)?;
     let configuration = serde_json::json!({
         "apiVersion": "v1",
@@ -170,11 +191,11 @@ fn client_configuration(authority: &Path, certificate: &str, key: &str) -> Resul
         "current-context": "bed",
         "clusters": [{"name": "bed", "cluster": {
             "server": format!("https://{API_ADDRESS}:{API_PORT}"),
-            "certificate-authority-data": base64(authority.as_bytes()),
+            "certificate-authority-data": encode_base64(authority.as_bytes()),
         }}],
         "users": [{"name": "bed", "user": {
-            "client-certificate-data": base64(certificate.as_bytes()),
-            "client-key-data": base64(key.as_bytes()),
+            "client-certificate-data": encode_base64(certificate.as_bytes()),
+            "client-key-data": encode_base64(key.as_bytes()),
         }}],
         "contexts": [{"name": "bed", "context": {"cluster": "bed", "user": "bed"}}],
     });
@@ -182,16 +203,16 @@ fn client_configuration(authority: &Path, certificate: &str, key: &str) -> Resul
     Ok(serde_json::to_string_pretty(&configuration)? + "\n")
 }
 
-fn named(name: &str, group: Option<&str>) -> DistinguishedName {
-    let mut all = DistinguishedName::new();
+fn distinguished_name(name: &str, group: Option<&str>) -> DistinguishedName {
+    let mut entries = DistinguishedName::new();
     if let Some(group) = group {
-        all.push(DnType::OrganizationName, group);
+        entries.push(DnType::OrganizationName, group);
     }
-    all.push(DnType::CommonName, name);
-    all
+    entries.push(DnType::CommonName, name);
+    entries
 }
 
-fn write(path: &Path, content: &str) -> Result<()> {
+fn write_private_file(path: &Path, content: &str) -> Result<()> {
     let open = fs::File::options()
         .create(true)
         .write(true)
@@ -202,8 +223,8 @@ fn write(path: &Path, content: &str) -> Result<()> {
         .with_context(|| format!("{} cannot be written", path.display()))
 }
 
-/// RFC 4648 with padding.
-fn base64(bytes: &[u8]) -> String {
+/// Encodes `bytes` as RFC 4648 base64 with padding.
+fn encode_base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for chunk in bytes.chunks(3) {
@@ -211,9 +232,11 @@ fn base64(bytes: &[u8]) -> String {
             .iter()
             .fold(0_u32, |word, byte| word << 8 | u32::from(*byte))
             << (8 * (3 - chunk.len()));
-        for place in 0..4 {
-            if place <= chunk.len() {
-                text.push(char::from(DIGITS[(word >> (18 - 6 * place) & 63) as usize]));
+        for position in 0..4 {
+            if position <= chunk.len() {
+                text.push(char::from(
+                    DIGITS[(word >> (18 - 6 * position) & 63) as usize],
+                ));
             } else {
                 text.push('=');
             }
@@ -235,7 +258,7 @@ mod tests {
             ("foo", "Zm9v"),
             ("foobar", "Zm9vYmFy"),
         ] {
-            assert_eq!(base64(plain.as_bytes()), coded);
+            assert_eq!(encode_base64(plain.as_bytes()), coded);
         }
     }
 
@@ -244,9 +267,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let pki = folder.path();
         let subject = Subject::client("admin", Some("system:masters"));
-        issue(pki, "admin", &subject, &authority(pki).unwrap()).unwrap();
+        issue_certificate(pki, "admin", &subject, &load_or_create_ca(pki).unwrap()).unwrap();
         let first = fs::read(pki.join("admin.crt")).unwrap();
-        issue(pki, "admin", &subject, &authority(pki).unwrap()).unwrap();
+        issue_certificate(pki, "admin", &subject, &load_or_create_ca(pki).unwrap()).unwrap();
         assert_eq!(first, fs::read(pki.join("admin.crt")).unwrap());
         let configuration = fs::read(pki.join("admin.conf")).unwrap();
         let configuration: serde_json::Value = serde_json::from_slice(&configuration).unwrap();

@@ -1,7 +1,7 @@
-//! What is being done, since when, and how long it usually takes; on stderr.
+//! Progress reporting on stderr: the current activity, its elapsed time, and its usual duration.
 //!
-//! A terminal gets a spinner per step; anything else gets plain lines: one at the start, one per
-//! minute, one at the end.
+//! A terminal gets a spinner per step; any other output gets plain lines: one at the start, one per
+//! minute, and one at the end.
 
 use std::io::IsTerminal;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -11,115 +11,126 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
-/// Where steps are shown. Clones share the terminal, so steps of several threads do not mix.
+/// Shows the progress of steps. Clones share the terminal, so steps of several threads do not mix.
 #[derive(Debug, Clone)]
-pub struct Progress {
+pub struct ProgressReporter {
     spinners: Option<MultiProgress>,
-    silent: bool,
+    is_silent: bool,
 }
 
-impl Default for Progress {
+impl Default for ProgressReporter {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Progress {
+impl ProgressReporter {
     #[must_use]
     pub fn new() -> Self {
         Self {
             spinners: std::io::stderr().is_terminal().then(MultiProgress::new),
-            silent: false,
+            is_silent: false,
         }
     }
 
-    /// Shows nothing.
+    /// A reporter that shows nothing.
     #[must_use]
     pub const fn silent() -> Self {
         Self {
             spinners: None,
-            silent: true,
+            is_silent: true,
         }
     }
 
-    /// Starts a step. `doing` reads like "building Kubernetes 1.34"; `usual` is how long it takes
-    /// on two cores, or `None` for what takes a second.
+    /// Starts a step. `activity` reads like "building Kubernetes 1.34"; `usual_duration` is how
+    /// long it takes on two cores, or `None` for a step of about a second.
     #[must_use = "the step ends when it is dropped"]
-    pub fn step(&self, doing: impl Into<String>, usual: Option<Duration>) -> Step {
-        let doing = doing.into();
-        let shown = match (&self.spinners, self.silent) {
-            (_, true) => Shown::Nowhere,
-            (Some(all), false) => Shown::Spinner(spinner(all, &doing, usual)),
-            (None, false) => Shown::lines(doing.clone(), usual),
+    pub fn start_step(
+        &self,
+        activity: impl Into<String>,
+        usual_duration: Option<Duration>,
+    ) -> ProgressStep {
+        let activity = activity.into();
+        let display = match (&self.spinners, self.is_silent) {
+            (_, true) => StepDisplay::Hidden,
+            (Some(spinners), false) => {
+                StepDisplay::Spinner(add_spinner(spinners, &activity, usual_duration))
+            }
+            (None, false) => StepDisplay::start_lines(activity.clone(), usual_duration),
         };
-        Step {
-            doing,
-            began: Instant::now(),
-            shown,
-            ended: false,
+        ProgressStep {
+            activity,
+            started_at: Instant::now(),
+            display,
+            has_ended: false,
         }
     }
 
-    /// Runs `work` as a step, which is done or failed as the result says.
+    /// Runs `work` as a step, and reports it as done or failed according to the result.
     ///
     /// # Errors
-    /// Those of `work`.
-    pub fn during<T>(
+    /// The error of `work`.
+    pub fn run_step<T>(
         &self,
-        doing: impl Into<String>,
-        usual: Option<Duration>,
-        work: impl FnOnce(&Step) -> Result<T>,
+        activity: impl Into<String>,
+        usual_duration: Option<Duration>,
+        work: impl FnOnce(&ProgressStep) -> Result<T>,
     ) -> Result<T> {
-        let step = self.step(doing, usual);
+        let step = self.start_step(activity, usual_duration);
         let result = work(&step)?;
-        step.done();
+        step.finish();
         Ok(result)
     }
 
-    /// One line that stays, outside any step.
-    pub fn say(&self, line: &str) {
+    /// Prints a permanent line outside any step.
+    pub fn print_line(&self, line: &str) {
         match &self.spinners {
-            _ if self.silent => {}
-            Some(all) => all.suspend(|| eprintln!("{line}")),
+            _ if self.is_silent => {}
+            Some(spinners) => spinners.suspend(|| eprintln!("{line}")),
             None => eprintln!("{line}"),
         }
     }
 }
 
-/// Something that is being done. Dropped without [`Step::done`] it counts as failed.
+/// A running step. If it is dropped without [`ProgressStep::finish`], it is reported as failed.
 #[derive(Debug)]
-pub struct Step {
-    doing: String,
-    began: Instant,
-    shown: Shown,
-    ended: bool,
+pub struct ProgressStep {
+    activity: String,
+    started_at: Instant,
+    display: StepDisplay,
+    has_ended: bool,
 }
 
-impl Step {
-    /// Says what the step is at just now ("unpacking", "3 of 7").
-    pub fn note(&self, what: &str) {
-        if let Shown::Spinner(bar) = &self.shown {
-            bar.set_message(format!("{} ({what})", self.doing));
+impl ProgressStep {
+    /// Shows the current phase of the step ("unpacking", "3 of 7").
+    pub fn set_detail(&self, detail: &str) {
+        if let StepDisplay::Spinner(bar) = &self.display {
+            bar.set_message(format!("{} ({detail})", self.activity));
         }
     }
 
-    /// The step has succeeded.
-    pub fn done(mut self) {
-        self.end("done in");
+    /// Reports that the step has succeeded.
+    pub fn finish(mut self) {
+        self.report_end("done in");
     }
 
-    fn end(&mut self, how: &str) {
-        if std::mem::replace(&mut self.ended, true) {
+    fn report_end(&mut self, outcome: &str) {
+        if std::mem::replace(&mut self.has_ended, true) {
             return;
         }
-        let line = format!("{}: {how} {}", self.doing, spoken(self.began.elapsed()));
-        match std::mem::replace(&mut self.shown, Shown::Nowhere) {
-            Shown::Nowhere => {}
-            Shown::Spinner(bar) => {
-                bar.set_style(style("{msg}"));
+
+        let line = format!(
+            "{}: {outcome} {}",
+            self.activity,
+            format_duration(self.started_at.elapsed())
+        );
+        match std::mem::replace(&mut self.display, StepDisplay::Hidden) {
+            StepDisplay::Hidden => {}
+            StepDisplay::Spinner(bar) => {
+                bar.set_style(spinner_style("{msg}"));
                 bar.finish_with_message(line);
             }
-            Shown::Lines { stop, ticker } => {
+            StepDisplay::Lines { stop, ticker } => {
                 drop(stop);
                 // A panic in the ticker loses a line, nothing else.
                 let _ = ticker.join();
@@ -129,15 +140,15 @@ impl Step {
     }
 }
 
-impl Drop for Step {
+impl Drop for ProgressStep {
     fn drop(&mut self) {
-        self.end("failed after");
+        self.report_end("failed after");
     }
 }
 
 #[derive(Debug)]
-enum Shown {
-    Nowhere,
+enum StepDisplay {
+    Hidden,
     Spinner(ProgressBar),
     Lines {
         stop: Sender<()>,
@@ -145,41 +156,53 @@ enum Shown {
     },
 }
 
-impl Shown {
-    fn lines(doing: String, usual: Option<Duration>) -> Self {
-        let hint = usually(usual);
-        eprintln!("{doing}{hint}");
+impl StepDisplay {
+    fn start_lines(activity: String, usual_duration: Option<Duration>) -> Self {
+        let hint = usual_duration_hint(usual_duration);
+        eprintln!("{activity}{hint}");
+
         let (stop, stopped) = channel::<()>();
-        let began = Instant::now();
+        let started_at = Instant::now();
         let ticker = std::thread::spawn(move || {
             while stopped.recv_timeout(Duration::from_secs(60)) == Err(RecvTimeoutError::Timeout) {
-                eprintln!("{doing}: {} so far{hint}", spoken(began.elapsed()));
+                eprintln!(
+                    "{activity}: {} so far{hint}",
+                    format_duration(started_at.elapsed())
+                );
             }
         });
         Self::Lines { stop, ticker }
     }
 }
 
-fn spinner(all: &MultiProgress, doing: &str, usual: Option<Duration>) -> ProgressBar {
-    let bar = all.add(ProgressBar::new_spinner());
-    let hint = usually(usual);
-    bar.set_style(style(&format!("{{spinner}} {{msg}} {{elapsed}}{hint}")));
-    bar.set_message(doing.to_owned());
+fn add_spinner(
+    spinners: &MultiProgress,
+    activity: &str,
+    usual_duration: Option<Duration>,
+) -> ProgressBar {
+    let bar = spinners.add(ProgressBar::new_spinner());
+    let hint = usual_duration_hint(usual_duration);
+    bar.set_style(spinner_style(&format!(
+        "{{spinner}} {{msg}} {{elapsed}}{hint}"
+    )));
+    bar.set_message(activity.to_owned());
     bar.enable_steady_tick(Duration::from_millis(120));
     bar
 }
 
-fn style(template: &str) -> ProgressStyle {
+fn spinner_style(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template).expect("the templates of this file are well formed")
 }
 
-fn usually(usual: Option<Duration>) -> String {
-    usual.map_or_else(String::new, |d| format!(" (usually {})", spoken(d)))
+fn usual_duration_hint(usual_duration: Option<Duration>) -> String {
+    usual_duration.map_or_else(String::new, |d| {
+        format!(" (usually {})", format_duration(d))
+    })
 }
 
-/// `0.4 s`, `12 s`, `7 min 39 s`: as precise as a reader wants it.
+/// Formats a duration with a precision that suits its length: `0.4 s`, `12 s`, `7 min 39 s`.
 #[must_use]
-pub fn spoken(time: Duration) -> String {
+pub fn format_duration(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {
         0..10 => format!("{:.1} s", time.as_secs_f64()),
@@ -194,21 +217,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_spoken_as_precisely_as_needed() {
-        let of = |ms| spoken(Duration::from_millis(ms));
-        assert_eq!(of(432), "0.4 s");
-        assert_eq!(of(12_900), "12 s");
-        assert_eq!(of(459_000), "7 min 39 s");
-        assert_eq!(of(120_000), "2 min");
+    fn durations_are_formatted_as_precisely_as_needed() {
+        let format_millis = |ms| format_duration(Duration::from_millis(ms));
+        assert_eq!(format_millis(432), "0.4 s");
+        assert_eq!(format_millis(12_900), "12 s");
+        assert_eq!(format_millis(459_000), "7 min 39 s");
+        assert_eq!(format_millis(120_000), "2 min");
     }
 
     #[test]
     fn a_step_returns_the_result_of_its_work() {
-        let progress = Progress::silent();
-        let ok = progress.during("counting", None, |_| Ok(3)).unwrap();
+        let progress = ProgressReporter::silent();
+        let ok = progress.run_step("counting", None, |_| Ok(3)).unwrap();
         assert_eq!(ok, 3);
-        let failed: Result<()> = progress.during("counting", None, |step| {
-            step.note("half way");
+        let failed: Result<()> = progress.run_step("counting", None, |step| {
+            step.set_detail("half way");
             anyhow::bail!("lost count")
         });
         assert_eq!(failed.unwrap_err().to_string(), "lost count");

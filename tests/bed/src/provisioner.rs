@@ -1,9 +1,10 @@
 //! Dynamic volumes: the provisioner `bed.local/dir`, which runs beside the control plane.
 //!
-//! A claim gets a folder on the node that its pod was scheduled to; with the parameter `kind: ext4` or `kind: xfs` the folder is a
-//! file system of the requested size, so that it can really be full. One of xfs can grow, where its class allows it.
-//! All but those of xfs contain `lost+found`.
-//! `kubectl` watches and writes; an event that fails comes again with the next list, every minute.
+//! A PVC gets a folder on the node that its pod was scheduled to. With the parameter `kind: ext4`
+//! or `kind: xfs`, the folder is a file system of the requested size, so that it can really fill
+//! up. An xfs volume can grow if its class allows it. All other volumes contain `lost+found`.
+//! `kubectl` does the watching and writing; a failed event is retried with the next list, every
+//! minute.
 
 mod snapshots;
 
@@ -19,16 +20,16 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::bed::Bed;
-use crate::command::{command, output, output_of_input};
-use crate::node::init::VOLUMES;
-use crate::process::remove_file;
+use crate::command::{new_command, run_checked, run_with_input};
+use crate::node::init::VOLUMES_DIR;
+use crate::process::remove_file_if_exists;
 
-const NAME: &str = "bed.local/dir";
-const NODE: &str = "bed.local/node";
-const KIND: &str = "bed.local/kind";
+const PROVISIONER_NAME: &str = "bed.local/dir";
+const NODE_ANNOTATION: &str = "bed.local/node";
+const KIND_ANNOTATION: &str = "bed.local/kind";
 
 #[derive(Deserialize)]
-struct Event<T> {
+struct WatchEvent<T> {
     #[serde(rename = "type")]
     kind: String,
     object: T,
@@ -36,7 +37,7 @@ struct Event<T> {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Metadata {
+struct ObjectMetadata {
     name: String,
     #[serde(default)]
     namespace: String,
@@ -49,7 +50,7 @@ struct Metadata {
 
 #[derive(Deserialize)]
 struct Claim {
-    metadata: Metadata,
+    metadata: ObjectMetadata,
     spec: ClaimSpec,
     #[serde(default)]
     status: ClaimStatus,
@@ -70,28 +71,28 @@ struct ClaimSpec {
     storage_class_name: String,
     #[serde(default)]
     access_modes: Vec<String>,
-    resources: Resources,
+    resources: ClaimResources,
     #[serde(default)]
     data_source: serde_json::Value,
 }
 
 #[derive(Deserialize)]
-struct Resources {
+struct ClaimResources {
     #[serde(default)]
     requests: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Class {
+struct StorageClass {
     #[serde(default)]
     parameters: BTreeMap<String, String>,
     reclaim_policy: String,
 }
 
 #[derive(Deserialize)]
-struct Volume {
-    metadata: Metadata,
+struct PersistentVolume {
+    metadata: ObjectMetadata,
     spec: VolumeSpec,
     #[serde(default)]
     status: VolumeStatus,
@@ -109,19 +110,24 @@ struct VolumeStatus {
     phase: String,
 }
 
-/// Serves claims and released volumes of `bed` until it is killed.
+/// Provisions PVCs and snapshots of `bed` and deletes its released volumes, until the process is
+/// killed.
 pub fn run(bed: &Bed) {
     std::thread::scope(|scope| {
-        scope.spawn(|| watch(bed, "persistentvolumes", released));
-        scope.spawn(|| watch(bed, "volumesnapshots", snapshots::requested));
-        watch(bed, "persistentvolumeclaims", claimed);
+        scope.spawn(|| watch_forever(bed, "persistentvolumes", handle_released_volume));
+        scope.spawn(|| watch_forever(bed, "volumesnapshots", snapshots::handle_snapshot));
+        watch_forever(bed, "persistentvolumeclaims", handle_claim);
     });
 }
 
-/// Watches a resource without end and passes each object to `serve`; errors are logged.
-fn watch<T: DeserializeOwned>(bed: &Bed, resource: &str, serve: fn(&Bed, &T) -> Result<()>) {
+/// Watches a resource forever and passes each object to `handle`; errors are logged.
+fn watch_forever<T: DeserializeOwned>(
+    bed: &Bed,
+    resource: &str,
+    handle: fn(&Bed, &T) -> Result<()>,
+) {
     loop {
-        if let Err(cause) = watch_once(bed, resource, serve) {
+        if let Err(cause) = watch_once(bed, resource, handle) {
             eprintln!("{resource}: {cause:#}");
         }
         std::thread::sleep(Duration::from_millis(500));
@@ -131,7 +137,7 @@ fn watch<T: DeserializeOwned>(bed: &Bed, resource: &str, serve: fn(&Bed, &T) -> 
 fn watch_once<T: DeserializeOwned>(
     bed: &Bed,
     resource: &str,
-    serve: fn(&Bed, &T) -> Result<()>,
+    handle: fn(&Bed, &T) -> Result<()>,
 ) -> Result<()> {
     let mut child = bed
         .kubectl(&[
@@ -146,23 +152,25 @@ fn watch_once<T: DeserializeOwned>(
         .stderr(Stdio::null())
         .spawn()?;
     let stdout = child.stdout.take().context("kubectl has no output")?;
-    let events = serde_json::Deserializer::from_reader(stdout).into_iter::<Event<T>>();
+
+    let events = serde_json::Deserializer::from_reader(stdout).into_iter::<WatchEvent<T>>();
     for event in events {
         let Ok(event) = event else { break };
         if event.kind == "DELETED" {
             continue;
         }
-        if let Err(cause) = serve(bed, &event.object) {
+        if let Err(cause) = handle(bed, &event.object) {
             eprintln!("{resource}: {cause:#}");
         }
     }
+
     child.kill()?;
     child.wait()?;
     Ok(())
 }
 
-fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
-    let Metadata {
+fn handle_claim(bed: &Bed, claim: &Claim) -> Result<()> {
+    let ObjectMetadata {
         name,
         namespace,
         uid,
@@ -170,36 +178,43 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
         deletion_timestamp,
         annotations,
     } = &claim.metadata;
-    let ours = annotations.get("volume.kubernetes.io/storage-provisioner");
+    let provisioner = annotations.get("volume.kubernetes.io/storage-provisioner");
     let node = annotations.get("volume.kubernetes.io/selected-node");
-    let (Some(node), true) = (node, ours.is_some_and(|by| by == NAME)) else {
+    let (Some(node), true) = (
+        node,
+        provisioner.is_some_and(|provisioner_name| provisioner_name == PROVISIONER_NAME),
+    ) else {
         return Ok(());
     };
     if deletion_timestamp.is_some() {
         return Ok(());
     }
     if !claim.spec.volume_name.is_empty() {
-        return grown(bed, claim, node);
+        return expand_volume(bed, claim, node);
     }
+
     let class_name = &claim.spec.storage_class_name;
-    let class = output(&mut bed.kubectl(&["get", "storageclass", class_name, "--output=json"]))?;
-    let class: Class = serde_json::from_str(&class)?;
+    let class =
+        run_checked(&mut bed.kubectl(&["get", "storageclass", class_name, "--output=json"]))?;
+    let class: StorageClass = serde_json::from_str(&class)?;
     let kind = class.parameters.get("kind").map_or("dir", String::as_str);
     let size = claim.spec.resources.requests.get("storage");
     let size = size.context("The claim asks for no size.")?;
+
     let volume = format!("pvc-{uid}");
-    let is_new = !folder(bed, node, &volume)?.exists();
-    make(bed, node, &volume, kind, size)
+    let is_new = !volume_dir(bed, node, &volume)?.exists();
+    create_volume(bed, node, &volume, kind, size)
         .with_context(|| format!("The volume of {namespace}/{name} cannot be made on {node}"))?;
     if let Some(snapshot) = claim.spec.data_source["name"].as_str().filter(|_| is_new) {
-        snapshots::restore(bed, namespace, snapshot, node, &volume)?;
+        snapshots::restore_snapshot(bed, namespace, snapshot, node, &volume)?;
     }
+
     let object = serde_json::json!({
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {
             "name": volume,
-            "annotations": {"pv.kubernetes.io/provisioned-by": NAME, NODE: node, KIND: kind},
+            "annotations": {"pv.kubernetes.io/provisioned-by": PROVISIONER_NAME, NODE_ANNOTATION: node, KIND_ANNOTATION: kind},
         },
         "spec": {
             "capacity": {"storage": size},
@@ -211,13 +226,14 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
                 "apiVersion": "v1", "kind": "PersistentVolumeClaim",
                 "namespace": namespace, "name": name, "uid": uid, "resourceVersion": resource_version,
             },
-            "local": {"path": format!("/var/lib/{VOLUMES}/{volume}")},
+            "local": {"path": format!("/var/lib/{VOLUMES_DIR}/{volume}")},
             "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [
                 {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]},
             ]}]}},
         },
     });
-    match output_of_input(
+
+    match run_with_input(
         &mut bed.kubectl(&["create", "--filename=-"]),
         &object.to_string(),
     ) {
@@ -229,47 +245,47 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
     }
 }
 
-/// Does what a resizer does for a claim that asks for more than it has: the file system first, which grows while it is mounted, then
-/// the capacity of the volume and of the claim. Kubernetes takes a larger request only where the class allows it.
-fn grown(bed: &Bed, claim: &Claim, node: &str) -> Result<()> {
-    let (size, has) = (
-        claim.spec.resources.requests.get("storage"),
-        claim.status.capacity.get("storage"),
-    );
-    let (Some(size), Some(has)) = (size, has) else {
+/// Expands the volume of a PVC that requests more than it has, as a resizer would: first the
+/// mounted file system, then the capacity of the volume and of the PVC. Kubernetes accepts a larger
+/// request only if the class allows it.
+fn expand_volume(bed: &Bed, claim: &Claim, node: &str) -> Result<()> {
+    let size = claim.spec.resources.requests.get("storage");
+    let capacity = claim.status.capacity.get("storage");
+    let (Some(size), Some(capacity)) = (size, capacity) else {
         return Ok(());
     };
-    if bytes(size)? <= bytes(has)? {
+    if parse_quantity(size)? <= parse_quantity(capacity)? {
         return Ok(());
     }
-    let (
-        volume,
-        Metadata {
-            name, namespace, ..
-        },
-    ) = (&claim.spec.volume_name, &claim.metadata);
-    let image = folder(bed, node, volume)?.with_extension("img");
+
+    let volume = &claim.spec.volume_name;
+    let ObjectMetadata {
+        name, namespace, ..
+    } = &claim.metadata;
+    let image = volume_dir(bed, node, volume)?.with_extension("img");
     fs::OpenOptions::new()
         .write(true)
         .open(&image)?
-        .set_len(bytes(size)?)?;
-    let place = format!("/var/lib/{VOLUMES}/{volume}");
+        .set_len(parse_quantity(size)?)?;
+    let mount_point = format!("/var/lib/{VOLUMES_DIR}/{volume}");
     let script = format!(
-        "device=$(awk -v place={place} '$2 == place {{ print $1 }}' /proc/mounts); losetup -c $device && xfs_growfs {place}"
+        "device=$(awk -v place={mount_point} '$2 == place {{ print $1 }}' /proc/mounts); losetup -c $device && xfs_growfs {mount_point}"
     );
-    output(&mut bed.node_named(node)?.run(&["sh", "-c", &script])?)
+    run_checked(&mut bed.node_named(node)?.command(&["sh", "-c", &script])?)
         .with_context(|| format!("The volume of {namespace}/{name} does not grow on {node}"))?;
-    let of_volume = serde_json::json!({"spec": {"capacity": {"storage": size}}}).to_string();
-    output(&mut bed.kubectl(&[
+
+    let volume_patch = serde_json::json!({"spec": {"capacity": {"storage": size}}}).to_string();
+    run_checked(&mut bed.kubectl(&[
         "patch",
         "persistentvolume",
         volume,
         "--type=merge",
         "--patch",
-        &of_volume,
+        &volume_patch,
     ]))?;
-    let of_claim = serde_json::json!({"status": {"capacity": {"storage": size}}}).to_string();
-    let claims = [
+
+    let claim_patch = serde_json::json!({"status": {"capacity": {"storage": size}}}).to_string();
+    let patch_claim_args = [
         "patch",
         "persistentvolumeclaim",
         name,
@@ -277,54 +293,57 @@ fn grown(bed: &Bed, claim: &Claim, node: &str) -> Result<()> {
         namespace,
         "--subresource=status",
     ];
-    output(
-        bed.kubectl(&claims)
-            .args(["--type=merge", "--patch", &of_claim]),
+    run_checked(
+        bed.kubectl(&patch_claim_args)
+            .args(["--type=merge", "--patch", &claim_patch]),
     )?;
-    eprintln!("{namespace}/{name}: grown from {has} to {size}");
+
+    eprintln!("{namespace}/{name}: grown from {capacity} to {size}");
     Ok(())
 }
 
-fn released(bed: &Bed, volume: &Volume) -> Result<()> {
+fn handle_released_volume(bed: &Bed, volume: &PersistentVolume) -> Result<()> {
     let annotations = &volume.metadata.annotations;
-    let ours = annotations.get("pv.kubernetes.io/provisioned-by");
-    let done_with = volume.status.phase == "Released"
+    let provisioner = annotations.get("pv.kubernetes.io/provisioned-by");
+    let should_delete = volume.status.phase == "Released"
         && volume.spec.persistent_volume_reclaim_policy == "Delete"
         && volume.metadata.deletion_timestamp.is_none();
     let (Some(node), true, true) = (
-        annotations.get(NODE),
-        done_with,
-        ours.is_some_and(|by| by == NAME),
+        annotations.get(NODE_ANNOTATION),
+        should_delete,
+        provisioner.is_some_and(|provisioner_name| provisioner_name == PROVISIONER_NAME),
     ) else {
         return Ok(());
     };
+
     let name = &volume.metadata.name;
-    remove(bed, node, name)
+    remove_volume(bed, node, name)
         .with_context(|| format!("The volume {name} cannot be removed from {node}"))?;
-    output(&mut bed.kubectl(&["delete", "persistentvolume", name, "--wait=false"]))?;
+    run_checked(&mut bed.kubectl(&["delete", "persistentvolume", name, "--wait=false"]))?;
     eprintln!("{name}: removed from {node}");
     Ok(())
 }
 
 /// The folder of a volume as the host sees it.
-fn folder(bed: &Bed, node: &str, volume: &str) -> Result<PathBuf> {
+fn volume_dir(bed: &Bed, node: &str, volume: &str) -> Result<PathBuf> {
     let node = bed.node_named(node)?;
-    Ok(node.layout().var_lib().join(VOLUMES).join(volume))
+    Ok(node.layout().var_lib().join(VOLUMES_DIR).join(volume))
 }
 
-fn make(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<()> {
-    let folder = folder(bed, node, volume)?;
+fn create_volume(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<()> {
+    let folder = volume_dir(bed, node, volume)?;
     fs::create_dir_all(&folder)?;
     fs::set_permissions(&folder, fs::Permissions::from_mode(0o777))?;
+
     match kind {
-        "dir" => make_lost_and_found(&folder),
+        "dir" => create_lost_and_found(&folder),
         "ext4" | "xfs" => {
             let image = folder.with_extension("img");
             if !image.exists() {
-                let new = folder.with_extension("new");
-                fs::File::create(&new)?.set_len(bytes(size)?)?;
-                // A mounted ext4 grows only for CAP_SYS_RESOURCE, which containers of continuous integration often lack.
-                let format: &[&str] = match kind {
+                let new_image = folder.with_extension("new");
+                fs::File::create(&new_image)?.set_len(parse_quantity(size)?)?;
+                // Growing a mounted ext4 requires CAP_SYS_RESOURCE, which CI containers often lack.
+                let mkfs: &[&str] = match kind {
                     "xfs" => &["mkfs.xfs", "-q"],
                     _ => &[
                         "mkfs.ext4",
@@ -335,14 +354,15 @@ fn make(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<(
                         "lazy_itable_init=1,nodiscard",
                     ],
                 };
-                output(command(format).arg(&new))?;
-                fs::rename(&new, &image)?;
+                run_checked(new_command(mkfs).arg(&new_image))?;
+                fs::rename(&new_image, &image)?;
             }
-            let place = format!("/var/lib/{VOLUMES}/{volume}");
+
+            let mount_point = format!("/var/lib/{VOLUMES_DIR}/{volume}");
             let script = format!(
-                "mountpoint -q {place} || mount -o loop {place}.img {place}; chmod 777 {place}; mountpoint -q {place}"
+                "mountpoint -q {mount_point} || mount -o loop {mount_point}.img {mount_point}; chmod 777 {mount_point}; mountpoint -q {mount_point}"
             );
-            output(&mut bed.node_named(node)?.run(&["sh", "-c", &script])?)?;
+            run_checked(&mut bed.node_named(node)?.command(&["sh", "-c", &script])?)?;
             Ok(())
         }
         other => bail!("There is no kind {other:?} of volume; use dir, ext4 or xfs."),
@@ -350,7 +370,7 @@ fn make(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<(
 }
 
 /// Makes the folder that every ext4 volume has, and that only root may read.
-fn make_lost_and_found(volume: &Path) -> Result<()> {
+fn create_lost_and_found(volume: &Path) -> Result<()> {
     let mut builder = fs::DirBuilder::new();
     Ok(builder
         .recursive(true)
@@ -358,22 +378,23 @@ fn make_lost_and_found(volume: &Path) -> Result<()> {
         .create(volume.join("lost+found"))?)
 }
 
-fn remove(bed: &Bed, node: &str, volume: &str) -> Result<()> {
-    let folder = folder(bed, node, volume)?;
+fn remove_volume(bed: &Bed, node: &str, volume: &str) -> Result<()> {
+    let folder = volume_dir(bed, node, volume)?;
     let node = bed.node_named(node)?;
-    if node.pid().is_some() {
-        let place = format!("/var/lib/{VOLUMES}/{volume}");
-        let script = format!("! mountpoint -q {place} || umount {place}");
-        output(&mut node.run(&["sh", "-c", &script])?)?;
+    if node.init_pid().is_some() {
+        let mount_point = format!("/var/lib/{VOLUMES_DIR}/{volume}");
+        let script = format!("! mountpoint -q {mount_point} || umount {mount_point}");
+        run_checked(&mut node.command(&["sh", "-c", &script])?)?;
     }
+
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    remove_file(&folder.with_extension("img"))
+    remove_file_if_exists(&folder.with_extension("img"))
 }
 
-/// A Kubernetes quantity of bytes: `768Mi`, `1.5G`, `1000`.
-fn bytes(quantity: &str) -> Result<u64> {
+/// Parses a Kubernetes quantity of bytes: `768Mi`, `1.5G`, `1000`.
+fn parse_quantity(quantity: &str) -> Result<u64> {
     let digits = quantity.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let factor: u64 = match &quantity[digits.len()..] {
         "" => 1,
@@ -387,9 +408,10 @@ fn bytes(quantity: &str) -> Result<u64> {
             bail!("The size {quantity} has the unknown unit {other:?}; use Ki, Mi, Gi, k, M or G.")
         }
     };
-    let (whole, part) = digits.split_once('.').unwrap_or((digits, ""));
-    let scale = 10_u64.pow(u32::try_from(part.len())?);
-    let number: u64 = format!("{whole}{part}")
+
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let scale = 10_u64.pow(u32::try_from(fraction.len())?);
+    let number: u64 = format!("{whole}{fraction}")
         .parse()
         .with_context(|| format!("{quantity:?} is no size."))?;
     Ok(number * factor / scale)
@@ -407,17 +429,17 @@ mod tests {
             ("1000", 1000),
             ("64Ki", 65536),
         ] {
-            assert_eq!(bytes(quantity).unwrap(), wanted, "{quantity}");
+            assert_eq!(parse_quantity(quantity).unwrap(), wanted, "{quantity}");
         }
         for bad in ["", "Mi", "1X", "-1", "1Ei"] {
-            assert!(bytes(bad).is_err(), "{bad}");
+            assert!(parse_quantity(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn a_claim_is_read_from_what_kubectl_prints() {
         let event = r#"{"type": "ADDED", "object": {"kind": "PersistentVolumeClaim", "metadata": {"name": "data-g-0", "namespace": "demo", "uid": "u", "resourceVersion": "7", "annotations": {"volume.kubernetes.io/selected-node": "n1"}}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "storageClassName": "bed-ext4"}, "status": {"phase": "Pending"}}}"#;
-        let event: Event<Claim> = serde_json::from_str(event).unwrap();
+        let event: WatchEvent<Claim> = serde_json::from_str(event).unwrap();
         assert_eq!(event.object.spec.storage_class_name, "bed-ext4");
         assert_eq!(event.object.spec.volume_name, "");
     }

@@ -1,6 +1,6 @@
 //! One containerd root that holds every image; each node gets it by hard links.
 //!
-//! Importing costs about 13 s per GB; three nodes that did it themselves would pay three times.
+//! Importing costs about 13 s per GB, which each node would otherwise pay again.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -11,14 +11,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::cache::{Cache, digest};
-use crate::command::{command, output};
-use crate::progress::{Progress, Step};
+use crate::command::{new_command, run_checked};
+use crate::progress::{ProgressReporter, ProgressStep};
 
-const KIND: &str = "containerd";
+const CACHE_KIND: &str = "containerd";
 
-/// Starts containerd in namespaces of its own and hands it one archive after the other.
+/// A script that starts containerd in its own namespaces and imports the archives one by one.
 /// Arguments: folder, archives.
-const IMPORT: &str = r#"
+const IMPORT_SCRIPT: &str = r#"
 set -e
 place=$1; shift
 mount -t tmpfs tmpfs /run; mkdir -p /run/containerd
@@ -35,36 +35,41 @@ kill %1; wait %1 || true
 ///
 /// # Errors
 /// If containerd refuses one of them.
-pub(crate) fn template(
+pub(crate) fn build_containerd_template(
     cache: &Cache,
-    progress: &Progress,
+    progress: &ProgressReporter,
     archives: &[PathBuf],
 ) -> Result<PathBuf> {
-    let mut inputs = vec![output(&mut command(&["containerd", "--version"]))?];
+    let mut inputs = vec![run_checked(&mut new_command(&["containerd", "--version"]))?];
     for archive in archives {
-        let found = fs::metadata(archive)
+        let metadata = fs::metadata(archive)
             .with_context(|| format!("The image {} is not there", archive.display()))?;
         inputs.push(archive.display().to_string());
-        inputs.push(format!("{} {}", found.size(), found.mtime()));
+        inputs.push(format!("{} {}", metadata.size(), metadata.mtime()));
     }
+
     let inputs = digest(&inputs);
-    let place = cache.get(KIND, &inputs, |place| {
-        let doing = format!("unpacking {} images for the nodes", archives.len());
+    let template_dir = cache.get_or_build(CACHE_KIND, &inputs, |template_dir| {
+        let activity = format!("unpacking {} images for the nodes", archives.len());
         let usual = Duration::from_secs(30);
-        progress.during(doing, Some(usual), |step| import(place, archives, step))
+        progress.run_step(activity, Some(usual), |step| {
+            import_archives(template_dir, archives, step)
+        })
     })?;
-    // It is large, and the nodes that were made from another one have links of their own to it.
-    cache.keep_only(KIND, &inputs)?;
-    Ok(place)
+
+    // A template is large, and nodes made from an older one have their own hard links to it.
+    cache.keep_only(CACHE_KIND, &inputs)?;
+    Ok(template_dir)
 }
 
-fn import(place: &Path, archives: &[PathBuf], step: &Step) -> Result<()> {
-    step.note("with containerd");
+fn import_archives(template_dir: &Path, archives: &[PathBuf], step: &ProgressStep) -> Result<()> {
+    step.set_detail("with containerd");
     fs::write(
-        place.join("containerd.toml"),
-        configuration(&place.join("root")),
+        template_dir.join("containerd.toml"),
+        containerd_config(&template_dir.join("root")),
     )?;
-    let alone = [
+
+    let namespace_flags = [
         "--net",
         "--mount",
         "--pid",
@@ -75,12 +80,15 @@ fn import(place: &Path, archives: &[PathBuf], step: &Step) -> Result<()> {
         "private",
     ];
     let mut unshare = Command::new("unshare");
-    unshare.args(alone).args(["bash", "-c", IMPORT, "import"]);
-    output(unshare.arg(place).args(archives)).with_context(|| "The images cannot be unpacked")?;
+    unshare
+        .args(namespace_flags)
+        .args(["bash", "-c", IMPORT_SCRIPT, "import"]);
+    run_checked(unshare.arg(template_dir).args(archives))
+        .with_context(|| "The images cannot be unpacked")?;
     Ok(())
 }
 
-fn configuration(root: &Path) -> String {
+fn containerd_config(root: &Path) -> String {
     let root = root.display();
     format!(
         r#"version = 2

@@ -1,5 +1,6 @@
-//! The entry point of the MariaDB images, run from an unpacked image in its own namespaces: a second per start instead of a pod. Needs
-//! root and the images; without them the tests report that and pass.
+//! The entry point of the MariaDB images, run from an unpacked image in its own namespaces: a
+//! second per start instead of a pod. Needs root and the images; without them the tests report that
+//! and pass.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -24,7 +25,7 @@ impl Machine {
     fn of(series: &str) -> Option<Self> {
         let archive = Cache::open()
             .ok()
-            .and_then(|cache| images::mariadb(series, &cache));
+            .and_then(|cache| images::cached_mariadb_archive(series, &cache));
         let why = match &archive {
             None => "it has not been built (`cargo bed up` builds it)",
             Some(_) if !is_root() => "only root can enter it",
@@ -79,7 +80,8 @@ impl Machine {
         fs::write(self.path(inside), text).unwrap();
     }
 
-    /// The entry point with `args` as process 1 of namespaces of its own: no network, nothing survives it.
+    /// The entry point with `args` as process 1 of namespaces of its own: no network, nothing
+    /// survives it.
     fn entry_point(&self, environment: &[(&str, &str)], args: &[&str]) -> Command {
         let mut proc = std::ffi::OsString::from("--mount-proc=");
         proc.push(self.path("proc"));

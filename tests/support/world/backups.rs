@@ -5,70 +5,72 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::super::streams::Exec;
-use super::tables::{dump_of, inserted_text, next_statement};
-use super::{Shared, client, relay};
+use super::super::streams::FakeExec;
+use super::tables::{inserted_text, next_statement, render_dump};
+use super::{SharedWorld, client, relay};
 
 /// The PVC `backups`, which exists in every namespace.
 #[derive(Default)]
-pub struct Backups {
+pub struct BackupVolume {
     /// The contents of each file, and its description.
     pub files: BTreeMap<String, (String, Option<String>)>,
-    /// Nothing more can be written.
+    /// The volume is full, so every write fails.
     pub is_full: bool,
-    /// What a server has sent, and no pod has taken yet.
-    pub sent: Vec<String>,
+    /// Data that a server has sent and no pod has received yet.
+    pub in_flight: Vec<String>,
     /// Pods cannot connect to helper pods.
     pub is_port_blocked: bool,
-    /// What the temporary server holds.
-    pub drill: Option<String>,
+    /// The data that the temporary server holds.
+    pub temporary_server_data: Option<String>,
     pub logs: super::binary_logs::BinaryLogs,
     /// The PVCs of physical restores.
-    pub claims: BTreeMap<String, Value>,
-    /// What was archived, by ordinal and file.
+    pub restore_claims: BTreeMap<String, Value>,
+    /// The archived data, by ordinal and file name.
     pub archives: BTreeMap<(u32, String), String>,
     /// The ordinals whose data was replaced.
-    pub replaced: BTreeSet<u32>,
+    pub replaced_ordinals: BTreeSet<u32>,
     pub snapshots: BTreeMap<String, Value>,
-    /// The storage fails with this message.
+    /// If set, every VolumeSnapshot fails with this message.
     pub snapshot_error: Option<&'static str>,
     pub cron_jobs: Vec<Value>,
 }
 
-pub fn sum(text: &str) -> String {
+pub fn sha256_hex(text: &str) -> String {
     Sha256::digest(text.as_bytes())
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect()
 }
 
-pub(super) fn setting(script: &[String], name: &str) -> String {
-    let start = format!("{name}='");
+pub(super) fn script_variable(script: &[String], name: &str) -> String {
+    let prefix = format!("{name}='");
     script
         .iter()
         .rev()
-        .find_map(|line| line.strip_prefix(&start)?.strip_suffix('\''))
+        .find_map(|line| line.strip_prefix(&prefix)?.strip_suffix('\''))
         .unwrap_or_default()
         .to_owned()
 }
 
-impl Shared {
-    /// A script in a pod that mounts backups, or runs a temporary server.
-    pub(super) async fn stand(self, mut exec: Exec, set: String, job: String) {
+impl SharedWorld {
+    /// Simulates a script in a helper pod that mounts the backups or runs a temporary server.
+    pub(super) async fn run_backup_script(self, mut exec: FakeExec, set: String, job: String) {
         let mut script = Vec::new();
-        while let Some(line) = exec.line().await {
+        while let Some(line) = exec.read_line().await {
             if line == "--go" {
                 break;
             }
             script.push(line);
         }
-        if relay::is_probe(&script) {
+
+        if relay::is_probe_script(&script) {
             return self.answer_probe(exec).await;
         }
-        let file = setting(&script, "file");
-        let said = match script.last().map(String::as_str).unwrap_or_default() {
+
+        let file = script_variable(&script, "file");
+        let result = match script.last().map(String::as_str).unwrap_or_default() {
             "take" => match self.receive_from_peer(&mut exec, &script).await {
-                Some(text) => self.take_backup(&file, text),
+                Some(text) => self.store_partial_backup(&file, text),
                 None => Err("the backup did not arrive"),
             },
             "publish" => {
@@ -87,10 +89,10 @@ impl Shared {
             }
             "keep" if job.ends_with("-store") => Ok(String::new()),
             "keep" => {
-                let size: usize = setting(&script, "size").parse().unwrap();
+                let size: usize = script_variable(&script, "size").parse().unwrap();
                 let mut text = Vec::new();
                 while text.len() < size {
-                    text.extend(exec.rest().await.expect("the whole description"));
+                    text.extend(exec.read_available().await.expect("the whole description"));
                 }
                 let text = String::from_utf8(text).unwrap();
                 let mut world = self.lock();
@@ -100,16 +102,16 @@ impl Shared {
             }
             "try_volumes" | "finish" => Ok(String::new()),
             "give_files" => return self.send_to_peer(exec, &script, "files", "").await,
-            "archive" => Ok(self.lock().archive(&set, &job, &file)),
+            "archive" => Ok(self.lock().archive_datadir(&set, &job, &file)),
             "replace" => {
                 if self.receive_from_peer(&mut exec, &script).await.is_none() {
                     return;
                 }
-                self.lock().replace(&set, &job, &file, &script.join("\n"));
+                self.lock().replace_datadir(&set, &job, &file, &script.join("\n"));
                 Ok(String::new())
             }
             "start_snapshot" => {
-                self.lock().backups.drill = Some("all rows".to_owned());
+                self.lock().backups.temporary_server_data = Some("all rows".to_owned());
                 Ok(String::new())
             }
             "discard" => {
@@ -117,8 +119,8 @@ impl Shared {
                 Ok(String::new())
             }
             "list" => {
-                let under = setting(&script, "under");
-                let listed = |(path, (text, description)): (&String, &(String, Option<String>))| {
+                let under = script_variable(&script, "under");
+                let list_entry = |(path, (text, description)): (&String, &(String, Option<String>))| {
                     let name = match path.rsplit_once('/').unwrap_or(("", path)) {
                         _ if *path == file => path.as_str(),
                         (folder, name) if file.is_empty() && folder == under.trim_end_matches('/') => name,
@@ -127,17 +129,17 @@ impl Shared {
                     let description = description.as_deref().unwrap_or_default();
                     Some(format!("kubectl-mariadb: file {} 1767326400 {name}\n{description}\n", text.len()))
                 };
-                Ok(self.peek().backups.files.iter().filter_map(listed).collect())
+                Ok(self.lock_quietly().backups.files.iter().filter_map(list_entry).collect())
             }
             "sum" => {
-                let text = self.peek().backups.files[&file].0.clone();
-                Ok(format!("kubectl-mariadb: sha256 {}\nkubectl-mariadb: size {}\n", sum(&text), text.len()))
+                let text = self.lock_quietly().backups.files[&file].0.clone();
+                Ok(format!("kubectl-mariadb: sha256 {}\nkubectl-mariadb: size {}\n", sha256_hex(&text), text.len()))
             }
             "print" => {
-                let text = self.peek().backups.files[&file].0.clone();
-                exec.stdout(&text).await;
-                exec.stderr(format!("kubectl-mariadb: sent {}\n", text.len())).await;
-                assert_eq!(exec.line().await.as_deref(), Some("received"), "the end could be lost");
+                let text = self.lock_quietly().backups.files[&file].0.clone();
+                exec.write_stdout(&text).await;
+                exec.write_stderr(format!("kubectl-mariadb: sent {}\n", text.len())).await;
+                assert_eq!(exec.read_line().await.as_deref(), Some("received"), "the end could be lost");
                 return exec.exit(0).await;
             }
             "start_empty" => Ok(String::new()),
@@ -154,11 +156,11 @@ impl Shared {
                 };
                 let Some(text) = text else { return };
                 let damaged = text.contains("damaged");
-                self.lock().backups.drill = Some(text);
+                self.lock().backups.temporary_server_data = Some(text);
                 if damaged { Err("no server starts on the backup: [ERROR] InnoDB: corrupted page") } else { Ok(String::new()) }
             }
             "replay" => {
-                self.replay(&mut exec, &script).await;
+                self.replay_log(&mut exec, &script).await;
                 Ok(String::new())
             }
             "check" => {
@@ -166,59 +168,62 @@ impl Shared {
             }
             "load" => {
                 let Some(text) = self.receive_from_peer(&mut exec, &script).await else { return };
-                self.lock().backups.drill.as_mut().expect("a temporary server").push_str(&text);
+                self.lock().backups.temporary_server_data.as_mut().expect("a temporary server").push_str(&text);
                 Ok(String::new())
             }
             call if call.starts_with("dump ") => {
-                let text = dump_of("shop", self.peek().backups.drill.as_ref().expect("a temporary server"));
-                exec.stdout(&text).await;
-                exec.stderr(format!("kubectl-mariadb: compression zstd\nkubectl-mariadb: sent {}\n", text.len())).await;
-                assert_eq!(exec.line().await.as_deref(), Some("received"), "the end could be lost");
+                let text = render_dump("shop", self.lock_quietly().backups.temporary_server_data.as_ref().expect("a temporary server"));
+                exec.write_stdout(&text).await;
+                exec.write_stderr(format!("kubectl-mariadb: compression zstd\nkubectl-mariadb: sent {}\n", text.len())).await;
+                assert_eq!(exec.read_line().await.as_deref(), Some("received"), "the end could be lost");
                 return exec.exit(0).await;
             }
-            _ if client::is_started_by(&script) => return client::run(self, exec, set, 0, script).await,
+            _ if client::is_client_script(&script) => return client::run_client(self, exec, set, 0, script).await,
             call => panic!("{call}"),
         };
-        match said {
-            Ok(said) => {
-                exec.stdout(format!("{said}kubectl-mariadb: done\n")).await;
+
+        match result {
+            Ok(output) => {
+                exec.write_stdout(format!("{output}kubectl-mariadb: done\n"))
+                    .await;
                 exec.exit(0).await;
             }
             Err(why) => {
-                exec.stderr(format!("{why}\n")).await;
+                exec.write_stderr(format!("{why}\n")).await;
                 exec.exit(1).await;
             }
         }
     }
 
     fn mounted_file(&self, script: &[String]) -> Option<String> {
-        let from = setting(script, "from");
+        let from = script_variable(script, "from");
         let file = from.rsplit('/').next().filter(|file| !file.is_empty())?;
-        Some(self.peek().backups.files[file].0.clone())
+        Some(self.lock_quietly().backups.files[file].0.clone())
     }
 
-    fn take_backup(&self, file: &str, text: String) -> Result<String, &'static str> {
+    fn store_partial_backup(&self, file: &str, text: String) -> Result<String, &'static str> {
         let mut world = self.lock();
         if world.backups.is_full {
             return Err(
                 "tee: db.part: No space left on device\nthe volume cannot store the backup",
             );
         }
-        let said = format!(
+
+        let output = format!(
             "kubectl-mariadb: sha256 {}\nkubectl-mariadb: size {}\n",
-            sum(&text),
+            sha256_hex(&text),
             text.len()
         );
         world
             .backups
             .files
             .insert(format!("{file}.part"), (text, None));
-        Ok(said)
+        Ok(output)
     }
 }
 
-/// The text that the statements of a dump insert.
-async fn read_dump(exec: &mut Exec) -> Option<String> {
+/// Reads the statements of a dump and returns the text that they insert.
+async fn read_dump(exec: &mut FakeExec) -> Option<String> {
     let mut text = None;
     while let Some(statement) = next_statement(exec).await {
         text = inserted_text(&statement).map(str::to_owned).or(text);
@@ -226,7 +231,7 @@ async fn read_dump(exec: &mut Exec) -> Option<String> {
     text
 }
 
-/// The only PVC that belongs to no cluster.
-pub fn claim(namespace: &str) -> Value {
+/// The PVC `backups`, which belongs to no cluster.
+pub fn backups_claim(namespace: &str) -> Value {
     serde_json::json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups", "namespace": namespace, "uid": "b"}})
 }

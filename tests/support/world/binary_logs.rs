@@ -1,59 +1,61 @@
-//! Binary logs of the model world: real events, of which a temporary server notes the statements.
+//! Binary logs of the model world. They hold real events, and a temporary server records the
+//! statements that it applies.
 
 use std::io::{Read as _, Write as _};
 
 use jiff::Timestamp;
-use kubectl_mariadb::model::gtid::{Gtid, GtidList};
-use kubectl_mariadb::model::log_event::{
-    EventKind, HEADER_LENGTH, LogEvent, MAGIC, encode_event, event_length,
+use kubectl_mariadb::internal::model::{
+    BINLOG_MAGIC, EVENT_HEADER_LENGTH, EventKind, Gtid, GtidList, LogEvent, encode_event,
+    event_length,
 };
 
-use super::super::streams::Exec;
-use super::Shared;
-use super::backups::setting;
+use super::super::streams::FakeExec;
+use super::SharedWorld;
+use super::backups::script_variable;
 
-/// A time of the world's day, in which it is always 04:00:00.
-pub fn at(time: &str) -> Timestamp {
+/// Parses a time of day on the model world's date. The current time there is always 04:00:00.
+pub fn world_time(time: &str) -> Timestamp {
     format!("2026-01-02T{time}Z").parse().unwrap()
 }
 
 #[derive(Clone)]
-pub struct Log {
+pub struct BinaryLogFile {
     pub bytes: Vec<u8>,
-    start: String,
-    /// The time and the server of the next events.
-    writer: (Timestamp, u32),
+    start_position: String,
+    /// The timestamp and server ID of the next events.
+    event_origin: (Timestamp, u32),
 }
 
-impl Log {
-    pub fn new(created: &str, start: &str) -> Self {
-        let gtids = start.parse::<GtidList>().unwrap().0;
+impl BinaryLogFile {
+    pub fn new(created: &str, start_position: &str) -> Self {
+        let gtids = start_position.parse::<GtidList>().unwrap().0;
         let mut list = (gtids.len() as u32).to_le_bytes().to_vec();
         for gtid in gtids.values() {
             list.extend([gtid.domain, gtid.server].map(u32::to_le_bytes).concat());
             list.extend(gtid.sequence.to_le_bytes());
         }
+
         let log = Self {
-            bytes: MAGIC.to_vec(),
-            start: start.to_owned(),
-            writer: (at(created), 100),
+            bytes: BINLOG_MAGIC.to_vec(),
+            start_position: start_position.to_owned(),
+            event_origin: (world_time(created), 100),
         };
-        log.event(15, &[4, 0, 1]).event(163, &list)
+        log.add_event(15, &[4, 0, 1]).add_event(163, &list)
     }
 
-    pub fn event(mut self, type_code: u8, body: &[u8]) -> Self {
-        let mut header = [0; HEADER_LENGTH];
-        header[..4].copy_from_slice(&(self.writer.0.as_second() as u32).to_le_bytes());
+    pub fn add_event(mut self, type_code: u8, body: &[u8]) -> Self {
+        let mut header = [0; EVENT_HEADER_LENGTH];
+        header[..4].copy_from_slice(&(self.event_origin.0.as_second() as u32).to_le_bytes());
         header[4] = type_code;
-        header[5..9].copy_from_slice(&self.writer.1.to_le_bytes());
+        header[5..9].copy_from_slice(&self.event_origin.1.to_le_bytes());
         self.bytes.extend(encode_event(header, body, true));
         self
     }
 
-    pub fn begin(mut self, gtid: &str, time: &str) -> Self {
+    pub fn begin_transaction(mut self, gtid: &str, time: &str) -> Self {
         let gtid: Gtid = gtid.parse().unwrap();
-        self.writer = (at(time), gtid.server);
-        self.event(
+        self.event_origin = (world_time(time), gtid.server);
+        self.add_event(
             162,
             &[
                 &gtid.sequence.to_le_bytes()[..],
@@ -64,19 +66,19 @@ impl Log {
         )
     }
 
-    pub fn statement(self, database: &str, text: &str) -> Self {
+    pub fn add_statement(self, database: &str, text: &str) -> Self {
         let mut fixed = [0; 13];
         fixed[8] = database.len() as u8;
-        self.event(
+        self.add_event(
             2,
             &[&fixed, database.as_bytes(), &[0], text.as_bytes()].concat(),
         )
     }
 
-    /// One statement that changes a row in each of these databases.
-    pub fn rows(mut self, databases: &[&str]) -> Self {
+    /// Adds the row events of one statement that changes a row in each of these databases.
+    pub fn add_row_events(mut self, databases: &[&str]) -> Self {
         for (id, database) in (0..).zip(databases) {
-            self = self.event(
+            self = self.add_event(
                 19,
                 &[
                     &[id, 0, 0, 0, 0, 0, 0, 0, database.len() as u8],
@@ -86,7 +88,7 @@ impl Log {
             );
         }
         for id in 0..databases.len() {
-            self = self.event(
+            self = self.add_event(
                 23,
                 &[
                     id as u8,
@@ -104,22 +106,24 @@ impl Log {
     }
 
     pub fn commit(self) -> Self {
-        self.event(16, &[0; 8])
+        self.add_event(16, &[0; 8])
     }
 
-    /// Transactions `GTID@TIME`, whose statements are their GTIDs.
-    pub fn with(self, transactions: &str) -> Self {
+    /// Adds transactions given as `GTID@TIME`. The statement of each is its GTID.
+    pub fn with_transactions(self, transactions: &str) -> Self {
         transactions
             .split_whitespace()
             .fold(self, |log, transaction| {
                 let (gtid, time) = transaction.split_once('@').unwrap();
-                log.begin(gtid, time).statement("shop", gtid).commit()
+                log.begin_transaction(gtid, time)
+                    .add_statement("shop", gtid)
+                    .commit()
             })
     }
 
-    pub fn rotated(mut self, time: &str) -> Self {
-        self.writer.0 = at(time);
-        self.event(4, &[])
+    pub fn rotate_at(mut self, time: &str) -> Self {
+        self.event_origin.0 = world_time(time);
+        self.add_event(4, &[])
     }
 
     pub fn gzip(&self) -> Vec<u8> {
@@ -129,18 +133,18 @@ impl Log {
     }
 }
 
-/// The logs of whichever server is asked. The first one is `binlog.000001`.
+/// The binary logs that every server reports. The first one is `binlog.000001`.
 pub struct BinaryLogs {
     pub server_id: u32,
-    pub files: Vec<Log>,
+    pub files: Vec<BinaryLogFile>,
     /// What was applied to a temporary server.
     pub applied: Vec<String>,
 }
 
 impl Default for BinaryLogs {
     fn default() -> Self {
-        let log = Log::new("01:00:00", "0-100-6")
-            .with("0-100-7@02:59:00 0-100-8@03:30:00 0-100-9@03:59:01");
+        let log = BinaryLogFile::new("01:00:00", "0-100-6")
+            .with_transactions("0-100-7@02:59:00 0-100-8@03:30:00 0-100-9@03:59:01");
         Self {
             server_id: 100,
             files: vec![log],
@@ -149,57 +153,66 @@ impl Default for BinaryLogs {
     }
 }
 
-impl Shared {
-    pub(super) async fn list_logs(self, mut exec: Exec) {
+impl SharedWorld {
+    pub(super) async fn list_logs(self, mut exec: FakeExec) {
         let listing = {
-            let logs = &self.peek().backups.logs;
+            let logs = &self.lock_quietly().backups.logs;
             let mut listing = format!(
                 "kubectl-mariadb: server {}\t{}\t0\n",
                 logs.server_id,
-                at("04:00:00").as_second()
+                world_time("04:00:00").as_second()
             );
-            for (number, Log { bytes, start, .. }) in (1..).zip(&logs.files) {
+            for (
+                number,
+                BinaryLogFile {
+                    bytes,
+                    start_position,
+                    ..
+                },
+            ) in (1..).zip(&logs.files)
+            {
                 let head: Vec<String> = bytes[..8]
                     .iter()
                     .map(|byte| format!(" {byte:02x}"))
                     .collect();
                 listing += &format!(
-                    "kubectl-mariadb: log {}|{}|{start}|binlog.{number:06}\n",
+                    "kubectl-mariadb: log {}|{}|{start_position}|binlog.{number:06}\n",
                     bytes.len(),
                     head.concat()
                 );
             }
             listing
         };
-        exec.stdout(listing + "kubectl-mariadb: done\n").await;
+        exec.write_stdout(listing + "kubectl-mariadb: done\n").await;
         exec.exit(0).await;
     }
 
-    pub(super) async fn send_log(self, mut exec: Exec, script: &[String]) {
-        let number: usize = setting(script, "log")
+    pub(super) async fn send_log(self, mut exec: FakeExec, script: &[String]) {
+        let number: usize = script_variable(script, "log")
             .strip_prefix("binlog.")
             .unwrap()
             .parse()
             .unwrap();
-        let file = self.peek().backups.logs.files[number - 1].gzip();
-        exec.stdout(&file).await;
-        exec.stderr(format!("kubectl-mariadb: sent {}\n", file.len()))
+        let file = self.lock_quietly().backups.logs.files[number - 1].gzip();
+        exec.write_stdout(&file).await;
+        exec.write_stderr(format!("kubectl-mariadb: sent {}\n", file.len()))
             .await;
-        exec.line().await;
+        exec.read_line().await;
         exec.exit(0).await;
     }
 
-    pub(super) async fn replay(&self, exec: &mut Exec, script: &[String]) {
-        let (mut compressed, mut log) = (Vec::new(), Vec::new());
-        while compressed.len() < setting(script, "size").parse().unwrap() {
-            compressed.extend(exec.rest().await.expect("the whole log"));
+    pub(super) async fn replay_log(&self, exec: &mut FakeExec, script: &[String]) {
+        let mut compressed = Vec::new();
+        let mut log = Vec::new();
+        while compressed.len() < script_variable(script, "size").parse().unwrap() {
+            compressed.extend(exec.read_available().await.expect("the whole log"));
         }
         flate2::read::MultiGzDecoder::new(&compressed[..])
             .read_to_end(&mut log)
             .unwrap();
 
         let applied = &mut self.lock().backups.logs.applied;
-        let mut rest = log.strip_prefix(&MAGIC).unwrap();
+        let mut rest = log.strip_prefix(&BINLOG_MAGIC).unwrap();
         while let Some(header) = rest.first_chunk() {
             let event =
                 LogEvent::new(rest.split_off(..event_length(header)).unwrap(), true).unwrap();

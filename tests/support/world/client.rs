@@ -1,50 +1,51 @@
-//! The client that `sql` runs in a container of the model world: one statement after the other, answers as `--xml`.
+//! The SQL client in a container of the model world. It reads statements one by one and responds in
+//! the format of `--xml`.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use super::super::streams::Exec;
-use super::replication::Failed;
-use super::{Engine, Shared, Sql};
+use super::super::streams::FakeExec;
+use super::replication::SqlError;
+use super::{ClusterEngine, SharedWorld, SqlBehavior};
 
 const DELIMITER: &str = "@@kubectl-mdb@@";
-const MARK: &str = "@@kubectl-mariadb@@";
+const STATUS_MARKER: &str = "@@kubectl-mariadb@@";
 
 /// A row of a result set; `None` is NULL.
-pub type Row = Vec<Option<&'static str>>;
+pub type ResultRow = Vec<Option<&'static str>>;
 
-/// The response of servers to a statement of a test.
+/// A scripted response of the servers to a statement.
 #[derive(Clone, Default)]
-pub struct Reply {
-    /// Column names and rows.
-    pub sets: Vec<(Vec<&'static str>, Vec<Row>)>,
+pub struct SqlReply {
+    /// The result sets, each as column names and rows.
+    pub result_sets: Vec<(Vec<&'static str>, Vec<ResultRow>)>,
     pub rows_affected: i64,
-    /// Level, code, message.
+    /// The warnings and errors, each as level, code and message.
     pub warnings: Vec<(&'static str, u32, &'static str)>,
-    pub then: Then,
+    pub ending: StatementEnding,
 }
 
 /// How a statement ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Then {
+pub enum StatementEnding {
     #[default]
-    Ends,
-    /// It runs until it is killed.
-    Runs,
-    /// The server stops while it runs.
+    Completes,
+    /// The statement runs until it is killed.
+    RunsUntilKilled,
+    /// The server stops while the statement runs.
     ServerLost,
     /// The connection to the API server breaks.
     ConnectionLost,
 }
 
-impl Reply {
+impl SqlReply {
     pub fn rows(columns: &[&'static str], rows: &[&[Option<&'static str>]]) -> Self {
         let set = (
             columns.to_vec(),
             rows.iter().map(|row| row.to_vec()).collect(),
         );
         Self {
-            sets: vec![set],
+            result_sets: vec![set],
             rows_affected: -1,
             ..Self::default()
         }
@@ -58,24 +59,24 @@ impl Reply {
         }
     }
 
-    pub fn then(then: Then) -> Self {
+    pub fn ending(ending: StatementEnding) -> Self {
         Self {
             rows_affected: -1,
-            then,
+            ending,
             ..Self::default()
         }
     }
 }
 
 /// Whether a script starts this client.
-pub fn is_started_by(script: &[String]) -> bool {
+pub fn is_client_script(script: &[String]) -> bool {
     script.iter().any(|line| line.contains("--binary-mode"))
 }
 
-/// Reads statements until stdin ends.
-pub async fn run(
-    world: Shared,
-    mut exec: Exec,
+/// Simulates the client: executes statements until stdin ends.
+pub async fn run_client(
+    world: SharedWorld,
+    mut exec: FakeExec,
     cluster: String,
     ordinal: u32,
     script: Vec<String>,
@@ -83,10 +84,11 @@ pub async fn run(
     let database = script
         .iter()
         .find_map(|line| line.strip_prefix("database='")?.strip_suffix('\''));
-    let mut session = Session {
+    let mut session = ClientSession {
         database: database.unwrap_or_default().to_owned(),
-        ..Session::default()
+        ..ClientSession::default()
     };
+
     {
         let mut world = world.lock();
         let account = script
@@ -94,39 +96,41 @@ pub async fn run(
             .find_map(|line| line.strip_prefix("given_user='")?.strip_suffix('\''))
             .unwrap_or_default();
         world.accounts.push(account.to_owned());
-        world.connections += 1;
-        session.id = world.connections;
+        world.connection_count += 1;
+        session.id = world.connection_count;
     }
-    let given = script
+
+    let password_given = script
         .iter()
         .find_map(|line| line.strip_prefix("given='")?.strip_suffix('\''))
         .unwrap_or_default();
-    let state = if world.lock().cluster(&cluster).engine.runs(ordinal) {
+    let state = if world.lock().cluster(&cluster).engine.is_running(ordinal) {
         world.lock().cluster(&cluster).members[&ordinal].sql
     } else {
-        Sql::Refuses(
+        SqlBehavior::Refuses(
             "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)",
         )
     };
     match state {
-        Sql::Answers => {}
-        Sql::Wants(password) if password == given => {}
-        Sql::Wants(_) => {
-            exec.stderr("ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\n").await;
+        SqlBehavior::Responds => {}
+        SqlBehavior::RequiresPassword(password) if password == password_given => {}
+        SqlBehavior::RequiresPassword(_) => {
+            exec.write_stderr("ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\n").await;
             return exec.exit(1).await;
         }
-        Sql::Refuses(words) => {
-            exec.stderr(format!("{words}\n")).await;
+        SqlBehavior::Refuses(message) => {
+            exec.write_stderr(format!("{message}\n")).await;
             return exec.exit(1).await;
         }
-        Sql::Unresponsive => return exec.silence().await,
-        Sql::NoClient => {
-            exec.stderr("noclient\n").await;
+        SqlBehavior::Unresponsive => return exec.hang().await,
+        SqlBehavior::NoClient => {
+            exec.write_stderr("noclient\n").await;
             return exec.exit(127).await;
         }
     }
+
     let mut statement = String::new();
-    while let Some(line) = exec.line().await {
+    while let Some(line) = exec.read_line().await {
         if line != DELIMITER {
             statement.push_str(&line);
             statement.push('\n');
@@ -139,10 +143,10 @@ pub async fn run(
             .statements
             .push((format!("{cluster}-{ordinal}"), text.to_owned()));
         if !session
-            .answer(&world, &mut exec, &cluster, ordinal, text)
+            .execute(&world, &mut exec, &cluster, ordinal, text)
             .await
         {
-            return if session.broken {
+            return if session.is_broken {
                 exec.reset();
             } else {
                 exec.exit(1).await;
@@ -152,61 +156,70 @@ pub async fn run(
     exec.exit(0).await;
 }
 
-/// Executes a statement that changes whether the server is writable, or its source; `None`: any other statement.
-fn order(world: &Shared, cluster: &str, ordinal: u32, text: &str) -> Option<Result<(), Failed>> {
+/// Executes a statement that changes the server's `read_only` or its replication. Returns `None`
+/// for any other statement.
+fn execute_admin_statement(
+    world: &SharedWorld,
+    cluster: &str,
+    ordinal: u32,
+    text: &str,
+) -> Option<Result<(), SqlError>> {
     let mut world = world.lock();
     let cluster = world.cluster(cluster);
     let pods: Vec<(u32, String)> = cluster
         .members
         .keys()
-        .map(|ordinal| (*ordinal, cluster.pod(*ordinal)))
+        .map(|ordinal| (*ordinal, cluster.pod_name(*ordinal)))
         .collect();
-    let named = |host: &str| {
+    let ordinal_of_host = |host: &str| {
         let first = host.split('.').next()?;
         pods.iter()
             .find(|(_, pod)| pod == first)
             .map(|(ordinal, _)| *ordinal)
     };
     match &mut cluster.engine {
-        Engine::Gtid(replication) => replication.order(ordinal, text, named),
-        Engine::Galera(_) => None,
+        ClusterEngine::Gtid(replication) => {
+            replication.execute_admin_statement(ordinal, text, ordinal_of_host)
+        }
+        ClusterEngine::Galera(_) => None,
     }
 }
 
 /// The answer to a query about positions and threads of a replicating server.
-fn question(
-    world: &Shared,
+fn query_replication(
+    world: &SharedWorld,
     cluster: &str,
     ordinal: u32,
     text: &str,
 ) -> Option<Vec<(&'static str, String)>> {
     match &world.lock().cluster(cluster).engine {
-        Engine::Gtid(replication) => replication.told(ordinal, text),
-        Engine::Galera(_) => None,
+        ClusterEngine::Gtid(replication) => replication.query_row(ordinal, text),
+        ClusterEngine::Galera(_) => None,
     }
 }
 
 #[derive(Default)]
-struct Session {
+struct ClientSession {
     id: u64,
     database: String,
     rows_affected: i64,
     warnings: Vec<(&'static str, u32, &'static str)>,
-    broken: bool,
+    is_broken: bool,
 }
 
-impl Session {
-    /// Returns whether the session continues.
-    async fn answer(
+impl ClientSession {
+    /// Responds to one statement. Returns whether the session continues.
+    async fn execute(
         &mut self,
-        world: &Shared,
-        exec: &mut Exec,
+        world: &SharedWorld,
+        exec: &mut FakeExec,
         cluster: &str,
         ordinal: u32,
         text: &str,
     ) -> bool {
         if text.starts_with("SELECT ROW_COUNT() AS") {
-            exec.stdout(self.standing(world, cluster, ordinal)).await;
+            exec.write_stdout(self.session_status_xml(world, cluster, ordinal))
+                .await;
             return true;
         }
         if text == "SHOW WARNINGS" {
@@ -218,24 +231,27 @@ impl Session {
                 ]
             };
             let rows: Vec<_> = self.warnings.iter().map(row).collect();
-            exec.stdout(xml(&["Level", "Code", "Message"], &rows)).await;
+            exec.write_stdout(render_xml(&["Level", "Code", "Message"], &rows))
+                .await;
             return true;
         }
         if text.starts_with("DO (") {
             self.warnings.clear();
             return true;
         }
-        if let Some(outcome) = order(world, cluster, ordinal, text) {
-            return self.ordered(world, exec, text, outcome).await;
+
+        if let Some(outcome) = execute_admin_statement(world, cluster, ordinal, text) {
+            return self.report_admin_result(world, exec, text, outcome).await;
         }
-        if let Some(row) = question(world, cluster, ordinal, text) {
+        if let Some(row) = query_replication(world, cluster, ordinal, text) {
             let (columns, row): (Vec<&str>, Vec<Option<String>>) = row
                 .into_iter()
                 .map(|(name, value)| (name, Some(value).filter(|value| value != "NULL")))
                 .unzip();
-            exec.stdout(xml(&columns, &[row])).await;
+            exec.write_stdout(render_xml(&columns, &[row])).await;
             return true;
         }
+
         if [
             "SET SESSION ",
             "SELECT /* backup */ ",
@@ -247,7 +263,7 @@ impl Session {
         .iter()
         .any(|start| text.starts_with(start))
             && !world
-                .peek()
+                .lock_quietly()
                 .replies
                 .contains_key(&(String::new(), text.to_owned()))
         {
@@ -256,32 +272,38 @@ impl Session {
         if text == "SHOW MASTER STATUS"
             && world.lock().cluster(cluster).databases.filters_binary_log
         {
-            exec.stdout(xml(
+            exec.write_stdout(render_xml(
                 &["Binlog_Ignore_DB"],
                 &[vec![Some("cache".to_owned())]],
             ))
             .await;
             return true;
         }
-        let is_scripted = world.peek().replies.keys().any(|(_, own)| own == text);
+
+        let is_scripted = world
+            .lock_quietly()
+            .replies
+            .keys()
+            .any(|(_, scripted)| scripted == text);
         let rows = world
             .lock()
             .cluster(cluster)
             .databases
-            .run(text, &self.database);
+            .execute(text, &self.database);
         if let Some(rows) = rows.filter(|_| !is_scripted) {
             let rows: Vec<Vec<_>> = rows
                 .into_iter()
                 .map(|row| row.into_iter().map(Some).collect())
                 .collect();
             if let Some(first) = rows.first() {
-                exec.stdout(xml(&["a", "b", "c", "d"][..first.len()], &rows))
+                exec.write_stdout(render_xml(&["a", "b", "c", "d"][..first.len()], &rows))
                     .await;
             }
             return true;
         }
+
         if let Some(id) = text.strip_prefix("KILL QUERY ") {
-            world.lock().killed.insert(id.parse().unwrap());
+            world.lock().killed_connections.insert(id.parse().unwrap());
             return true;
         }
         if text.starts_with("SELECT s.SCHEMA_NAME") {
@@ -290,7 +312,7 @@ impl Session {
                     .map(|value| Some(value.to_owned()))
                     .to_vec()
             };
-            exec.stdout(xml(
+            exec.write_stdout(render_xml(
                 &["SCHEMA_NAME", "tables", "bytes"],
                 &[row("mysql", "31"), row("shop", "3")],
             ))
@@ -300,12 +322,15 @@ impl Session {
         if text.starts_with("SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos") {
             let row = [Some("1767326400"), Some("0-100-7"), Some("0-100-7"), None]
                 .map(|value| value.map(str::to_owned));
-            exec.stdout(xml(&["now", "current", "logged", "seqno"], &[row.to_vec()]))
-                .await;
+            exec.write_stdout(render_xml(
+                &["now", "current", "logged", "seqno"],
+                &[row.to_vec()],
+            ))
+            .await;
             return true;
         }
         if text == "SELECT @@lower_case_table_names" {
-            exec.stdout(xml(
+            exec.write_stdout(render_xml(
                 &["@@lower_case_table_names"],
                 &[vec![Some("0".to_owned())]],
             ))
@@ -313,13 +338,14 @@ impl Session {
             return true;
         }
         if text == "SELECT @@GLOBAL.event_scheduler" {
-            exec.stdout(xml(
+            exec.write_stdout(render_xml(
                 &["@@GLOBAL.event_scheduler"],
                 &[vec![Some("OFF".to_owned())]],
             ))
             .await;
             return true;
         }
+
         // No server has scheduled events, or tables.
         if text.contains("information_schema.EVENTS") {
             return true;
@@ -328,7 +354,7 @@ impl Session {
             return true;
         }
         if text.contains("information_schema.PROCESSLIST") {
-            exec.stdout(xml(&["1"], &[])).await;
+            exec.write_stdout(render_xml(&["1"], &[])).await;
             return true;
         }
         if let Some(database) = text
@@ -339,22 +365,26 @@ impl Session {
             self.rows_affected = 0;
             return true;
         }
-        self.reply(world, exec, cluster, ordinal, text).await
+
+        self.send_scripted_reply(world, exec, cluster, ordinal, text)
+            .await
     }
 
-    /// Reports the result of a statement that changed the server. Returns whether the session continues.
-    async fn ordered(
+    /// Reports the result of a statement that changed the server. Returns whether the session
+    /// continues.
+    async fn report_admin_result(
         &mut self,
-        world: &Shared,
-        exec: &mut Exec,
+        world: &SharedWorld,
+        exec: &mut FakeExec,
         text: &str,
-        outcome: Result<(), Failed>,
+        outcome: Result<(), SqlError>,
     ) -> bool {
         {
             let mut world = world.lock();
-            world.orders += 1;
-            self.broken = world.breaks_after == Some(world.orders);
+            world.admin_statement_count += 1;
+            self.is_broken = world.break_after_statement == Some(world.admin_statement_count);
         }
+
         self.rows_affected = if outcome.is_ok() { 0 } else { -1 };
         self.warnings = outcome
             .err()
@@ -362,15 +392,15 @@ impl Session {
             .into_iter()
             .collect();
         if let Some((_, code, message)) = self.warnings.first() {
-            exec.stderr(format!("--------------\n{text}\n--------------\n\nERROR {code} (HY000) at line 1: {message}\n")).await;
+            exec.write_stderr(format!("--------------\n{text}\n--------------\n\nERROR {code} (HY000) at line 1: {message}\n")).await;
         }
-        !self.broken
+        !self.is_broken
     }
 
-    async fn reply(
+    async fn send_scripted_reply(
         &mut self,
-        world: &Shared,
-        exec: &mut Exec,
+        world: &SharedWorld,
+        exec: &mut FakeExec,
         cluster: &str,
         ordinal: u32,
         text: &str,
@@ -384,58 +414,62 @@ impl Session {
                 .or_else(|| world.replies.get(&(String::new(), text.to_owned())))
                 .cloned()
         };
+
         let reply =
-            reply.unwrap_or_else(|| Reply::error(1064, "You have an error in your SQL syntax"));
-        for (columns, rows) in &reply.sets {
+            reply.unwrap_or_else(|| SqlReply::error(1064, "You have an error in your SQL syntax"));
+        for (columns, rows) in &reply.result_sets {
             let rows: Vec<Vec<Option<String>>> = rows
                 .iter()
                 .map(|row| row.iter().map(|value| value.map(str::to_owned)).collect())
                 .collect();
-            exec.stdout(xml(columns, &rows)).await;
+            exec.write_stdout(render_xml(columns, &rows)).await;
         }
         (self.rows_affected, self.warnings) = (reply.rows_affected, reply.warnings);
-        match reply.then {
-            Then::Ends => {}
-            Then::Runs => {
-                while !world.lock().killed.contains(&self.id) {
+
+        match reply.ending {
+            StatementEnding::Completes => {}
+            StatementEnding::RunsUntilKilled => {
+                while !world.lock().killed_connections.contains(&self.id) {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
                 self.warnings = vec![("Error", 1317, "Query execution was interrupted")];
             }
-            Then::ServerLost => {
-                exec.stderr(
+            StatementEnding::ServerLost => {
+                exec.write_stderr(
                     "ERROR 2013 (HY000) at line 9: Lost connection to server during query\n",
                 )
                 .await;
                 return false;
             }
-            Then::ConnectionLost => {
-                self.broken = true;
+            StatementEnding::ConnectionLost => {
+                self.is_broken = true;
                 return false;
             }
         }
+
         if let Some((_, code, message)) =
             self.warnings.iter().find(|(level, _, _)| *level == "Error")
         {
-            exec.stderr(format!("--------------\n{text}\n--------------\n\nERROR {code} (42000) at line 1: {message}\n")).await;
+            exec.write_stderr(format!("--------------\n{text}\n--------------\n\nERROR {code} (42000) at line 1: {message}\n")).await;
         }
         true
     }
 
-    /// The answer to the program's own query.
-    fn standing(&self, world: &Shared, cluster: &str, ordinal: u32) -> String {
+    /// The response to the plugin's own query for the session's status.
+    fn session_status_xml(&self, world: &SharedWorld, cluster: &str, ordinal: u32) -> String {
         let mut world = world.lock();
         let sql_mode = world.sql_mode;
         let cluster = world.cluster(cluster);
         let read_only = match &mut cluster.engine {
-            Engine::Galera(_) => false,
-            Engine::Gtid(replication) => replication.server(ordinal).read_only,
+            ClusterEngine::Galera(_) => false,
+            ClusterEngine::Gtid(replication) => replication.server(ordinal).read_only,
         };
         let errors = self
             .warnings
             .iter()
             .filter(|(level, _, _)| *level == "Error")
             .count();
+
         let values = [
             self.rows_affected.to_string(),
             self.warnings.len().to_string(),
@@ -446,14 +480,15 @@ impl Session {
             format!("{}-MariaDB", cluster.version),
             u8::from(read_only).to_string(),
         ];
+
         let row = values
             .into_iter()
             .enumerate()
-            .map(|(at, value)| (at != 4 || !value.is_empty()).then_some(value))
+            .map(|(index, value)| (index != 4 || !value.is_empty()).then_some(value))
             .collect();
-        xml(
+        render_xml(
             &[
-                MARK,
+                STATUS_MARKER,
                 "@@warning_count",
                 "@@error_count",
                 "@@sql_mode",
@@ -467,9 +502,9 @@ impl Session {
     }
 }
 
-/// As the client prints it.
-fn xml(columns: &[&str], rows: &[Vec<Option<String>>]) -> String {
-    let escaped = |text: &str| {
+/// Renders a result set as the client prints it with `--xml`.
+fn render_xml(columns: &[&str], rows: &[Vec<Option<String>>]) -> String {
+    let escape = |text: &str| {
         text.replace('&', "&amp;")
             .replace('<', "&lt;")
             .replace('>', "&gt;")
@@ -478,6 +513,7 @@ fn xml(columns: &[&str], rows: &[Vec<Option<String>>]) -> String {
     let mut text =
         "<?xml version=\"1.0\"?>\n\n<resultset statement=\"…\" xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\">"
             .to_owned();
+
     for row in rows {
         text.push_str("\n  <row>\n");
         for (name, value) in columns.iter().zip(row) {
@@ -485,14 +521,14 @@ fn xml(columns: &[&str], rows: &[Vec<Option<String>>]) -> String {
                 Some(value) => writeln!(
                     text,
                     "\t<field name=\"{}\">{}</field>",
-                    escaped(name),
-                    escaped(value)
+                    escape(name),
+                    escape(value)
                 )
                 .unwrap(),
                 None => writeln!(
                     text,
                     "\t<field name=\"{}\" xsi:nil=\"true\" />",
-                    escaped(name)
+                    escape(name)
                 )
                 .unwrap(),
             }

@@ -1,154 +1,160 @@
-//! One cluster of the model world: its set, its pods and the behaviour of an exec into them.
+//! One cluster of the model world: its StatefulSet, its pods and the behaviour of an exec into
+//! them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::controller::Controller;
-use super::dumps::Databases;
-use super::galera::Galera;
-use super::habits::Habits;
-use super::operator::Operator;
-use super::replication::Replication;
-use super::rolling::Rolling;
-use super::seeding::Seeding;
-use super::volumes::Volumes;
+use super::controller::SimController;
+use super::dumps::SimDatabases;
+use super::galera::SimGalera;
+use super::habits::AuthorHabits;
+use super::operator::SimOperator;
+use super::replication::SimReplication;
+use super::rolling::RolloutState;
+use super::seeding::SeedingState;
+use super::volumes::SimVolumes;
 
-pub struct Cluster {
+/// A simulated MariaDB cluster: its StatefulSet, pods, volumes and servers.
+pub struct SimCluster {
     pub namespace: String,
     pub name: String,
     pub replicas: u32,
-    pub controller: Controller,
-    pub rolling: Rolling,
-    pub seeding: Seeding,
+    pub controller: SimController,
+    pub rollout: RolloutState,
+    pub seeding: SeedingState,
     pub partition: u32,
     pub image: String,
     pub version: String,
     /// Arguments of the database container.
     pub args: Vec<String>,
-    pub members: BTreeMap<u32, Member>,
-    pub engine: Engine,
-    /// `status.disruptionsAllowed` of its budget.
+    pub members: BTreeMap<u32, SimMember>,
+    pub engine: ClusterEngine,
+    /// `status.disruptionsAllowed` of the cluster's PodDisruptionBudget.
     pub disruptions_allowed: u32,
     /// Warning events: `KIND/NAME`, reason, message.
-    pub warnings: Vec<(String, &'static str, &'static str)>,
-    /// mariadb-operator manages it.
-    pub operator: Option<Operator>,
-    pub volumes: Volumes,
-    /// The ordinal whose pod the Service for clients selects by its name. `None`: all pods of the set.
-    pub clients: Option<u32>,
-    /// Its servers reject the account in `wsrep_sst_auth`.
+    pub warning_events: Vec<(String, &'static str, &'static str)>,
+    /// The state of mariadb-operator, if it manages the cluster.
+    pub operator: Option<SimOperator>,
+    pub volumes: SimVolumes,
+    /// The ordinal whose pod the client Service selects by name. `None`: it selects all pods of the
+    /// StatefulSet.
+    pub client_service_target: Option<u32>,
+    /// The servers reject the account in `wsrep_sst_auth`.
     pub rejects_sst_account: bool,
     /// The init container fails in helper and bootstrap pods with these host names.
-    pub init_fails_as: Vec<&'static str>,
-    pub databases: Databases,
-    /// Its author wrote it in ways of their own.
-    pub habits: Option<Habits>,
+    pub failing_init_hosts: Vec<&'static str>,
+    pub databases: SimDatabases,
+    /// The habits with which the StatefulSet was written, if it is not the standard one.
+    pub habits: Option<AuthorHabits>,
     /// The pod template takes the root password from a Secret.
     pub has_password_secret: bool,
 }
 
-pub enum Engine {
-    Galera(Galera),
+pub enum ClusterEngine {
+    Galera(SimGalera),
     /// Replication, or a single server.
-    Gtid(Replication),
+    Gtid(SimReplication),
 }
 
-impl Engine {
-    pub fn runs(&self, ordinal: u32) -> bool {
+impl ClusterEngine {
+    pub fn is_running(&self, ordinal: u32) -> bool {
         match self {
-            Self::Galera(galera) => galera.runs(ordinal),
-            Self::Gtid(replication) => replication.runs(ordinal),
+            Self::Galera(galera) => galera.is_running(ordinal),
+            Self::Gtid(replication) => replication.is_running(ordinal),
         }
     }
 
-    /// A clean stop.
+    /// Shuts a server down cleanly.
     pub fn stop(&mut self, ordinal: u32) {
         match self {
             Self::Galera(galera) => galera.stop(ordinal),
-            Self::Gtid(replication) => replication.server(ordinal).running = false,
+            Self::Gtid(replication) => replication.server(ordinal).is_running = false,
         }
     }
 
     pub fn kill(&mut self, ordinal: u32) {
         match self {
             Self::Galera(galera) => galera.kill(&[ordinal]),
-            Self::Gtid(replication) => replication.server(ordinal).running = false,
+            Self::Gtid(replication) => replication.server(ordinal).is_running = false,
         }
     }
 
     pub fn start(&mut self, ordinal: u32) {
         match self {
             Self::Galera(galera) => galera.start(ordinal),
-            Self::Gtid(replication) => replication.server(ordinal).running = true,
+            Self::Gtid(replication) => replication.server(ordinal).is_running = true,
         }
     }
 }
 
 /// One ordinal: its pod, and the container in it.
-pub struct Member {
-    pub pod: Pod,
+pub struct SimMember {
+    pub pod: PodState,
     pub node: String,
     pub restarts: u32,
-    pub exec: ExecState,
-    pub sql: Sql,
+    pub exec: ExecBehavior,
+    pub sql: SqlBehavior,
     pub uptime: u64,
     pub used_percent: u64,
-    pub claim_deleted: bool,
-    /// As the script that samples the pod prints them.
+    pub is_claim_deleted: bool,
+    /// The server's switches, as the script that samples the pod prints them.
     pub switches: Vec<String>,
     pub markers: Vec<String>,
-    /// Instead of what its Galera would write.
-    pub grastate: Option<&'static str>,
-    /// Of the latest run of its container.
+    /// A `grastate.dat` to report instead of the one that Galera would write.
+    pub grastate_override: Option<&'static str>,
+    /// The log of the container's latest run.
     pub log: &'static str,
     pub has_claim: bool,
-    /// Its server was killed: what a clean stop writes is missing.
-    pub killed: bool,
-    /// The `read_only` of its configuration; `None`: that is not visible, and it starts read-only.
+    /// The server was killed, so the files that a clean stop writes are missing.
+    pub was_killed: bool,
+    /// The `read_only` in the server's configuration. `None`: it is not visible, and the server
+    /// starts read-only.
     pub starts_read_only: Option<bool>,
-    /// The same of its next pod, if the configuration was changed since this one started.
+    /// The configured `read_only` of the next pod, if the configuration has changed since this one
+    /// started.
     pub next_starts_read_only: Option<bool>,
     /// The label `role`, which was added to the pod and is lost with it.
     pub role: Option<String>,
-    /// The node whose disk holds its volume, as the scheduler wrote it.
+    /// The node whose disk holds the member's volume, as the scheduler recorded it.
     pub claim_node: Option<&'static str>,
-    /// How often its pod, and its PVC, were recreated.
-    pub remade: u32,
-    pub claims_remade: u32,
+    /// How often the pod was recreated.
+    pub pod_recreations: u32,
+    /// How often the PVC was recreated.
+    pub claim_recreations: u32,
 }
 
-impl Member {
-    /// Running, on a volume of its own.
+impl SimMember {
+    /// A running member with its own volume.
     pub(super) fn new(ordinal: u32) -> Self {
         Self {
-            pod: Pod::Running { ready: true },
+            pod: PodState::Running { ready: true },
             node: format!("n{}", ordinal % 3 + 1),
             restarts: 0,
-            exec: ExecState::Answers,
-            sql: Sql::Answers,
+            exec: ExecBehavior::Responds,
+            sql: SqlBehavior::Responds,
             uptime: 3600,
             used_percent: 40,
-            claim_deleted: false,
+            is_claim_deleted: false,
             switches: Vec::new(),
             markers: Vec::new(),
-            grastate: None,
+            grastate_override: None,
             log: "",
             has_claim: true,
-            killed: false,
+            was_killed: false,
             starts_read_only: None,
             next_starts_read_only: None,
             role: None,
             claim_node: None,
-            remade: 0,
-            claims_remade: 0,
+            pod_recreations: 0,
+            claim_recreations: 0,
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Pod {
+pub enum PodState {
     Absent,
-    /// Not scheduled, with the scheduler's words.
+    /// Not scheduled, with the scheduler's message.
     Pending(&'static str),
     Waiting {
         reason: &'static str,
@@ -161,68 +167,69 @@ pub enum Pod {
 
 /// The behaviour of an exec into the container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExecState {
-    Answers,
+pub enum ExecBehavior {
+    Responds,
     /// A dead node: there is never a response.
     Hangs,
     /// The response is late.
-    Late(Duration),
+    Delayed(Duration),
     /// Half of the output, then a reset.
-    Breaks,
+    ResetsMidway,
     /// Half of the output, then the end without a status.
     EndsWithoutStatus,
-    Missing,
+    ContainerMissing,
 }
 
+/// How a server responds to an SQL client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sql {
-    Answers,
-    /// It accepts only this password; the container has none.
-    Wants(&'static str),
-    /// The client's error line.
+pub enum SqlBehavior {
+    Responds,
+    /// The server accepts only this password, which the container does not have.
+    RequiresPassword(&'static str),
+    /// The connection fails with this error line of the client.
     Refuses(&'static str),
     Unresponsive,
     NoClient,
 }
 
-impl Cluster {
-    fn new(namespace: &str, name: &str, replicas: u32, engine: Engine) -> Self {
+impl SimCluster {
+    fn new(namespace: &str, name: &str, replicas: u32, engine: ClusterEngine) -> Self {
         Self {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             replicas,
-            controller: Controller::default(),
-            rolling: Rolling::default(),
-            seeding: Seeding::default(),
+            controller: SimController::default(),
+            rollout: RolloutState::default(),
+            seeding: SeedingState::default(),
             partition: 0,
             image: "mariadb:11.8".to_owned(),
             version: "11.8.6".to_owned(),
             args: Vec::new(),
             members: (0..replicas)
-                .map(|ordinal| (ordinal, Member::new(ordinal)))
+                .map(|ordinal| (ordinal, SimMember::new(ordinal)))
                 .collect(),
             engine,
             disruptions_allowed: 1,
-            warnings: Vec::new(),
+            warning_events: Vec::new(),
             operator: None,
-            volumes: Volumes::default(),
-            clients: None,
+            volumes: SimVolumes::default(),
+            client_service_target: None,
             rejects_sst_account: false,
-            init_fails_as: Vec::new(),
-            databases: Databases::default(),
+            failing_init_hosts: Vec::new(),
+            databases: SimDatabases::default(),
             habits: None,
             has_password_secret: false,
         }
     }
 
-    /// The same, managed by a mariadb-operator that reports it as Ready.
-    pub fn managed(mut self) -> Self {
-        self.operator = Some(Operator::content(&self));
+    /// Puts the cluster under a mariadb-operator that reports it as Ready but does not reconcile.
+    pub fn with_passive_operator(mut self) -> Self {
+        self.operator = Some(SimOperator::healthy(&self));
         self
     }
 
-    /// Its operator; the test knows that it has one.
-    pub fn operator(&mut self) -> &mut Operator {
+    /// The cluster's operator. Panics if it has none.
+    pub fn operator(&mut self) -> &mut SimOperator {
         self.operator.as_mut().expect("a cluster that is managed")
     }
 
@@ -231,78 +238,80 @@ impl Cluster {
             namespace,
             name,
             replicas,
-            Engine::Galera(Galera::healthy(name, 0..replicas)),
+            ClusterEngine::Galera(SimGalera::healthy(name, 0..replicas)),
         )
     }
 
-    /// Ordinal 0 is the primary; with one replica count, a single server.
+    /// A replication cluster whose primary is ordinal 0; with `replicas` 1, a single server.
     pub fn replication(namespace: &str, name: &str, replicas: u32) -> Self {
-        // As in `tests/bed`: the Service of a replicating set that is written by hand selects the first pod by its name.
-        let clients = Some(0);
+        // As in `tests/bed`, the Service of a hand-written replication cluster selects the first
+        // pod by name.
+        let client_service_target = Some(0);
         Self {
-            clients,
+            client_service_target,
             ..Self::new(
                 namespace,
                 name,
                 replicas,
-                Engine::Gtid(Replication::healthy(0..replicas)),
+                ClusterEngine::Gtid(SimReplication::healthy(0..replicas)),
             )
         }
     }
 
-    /// The Service for clients selects one pod.
-    pub fn led_to(self, ordinal: u32) -> Self {
+    /// Makes the client Service select only the pod of this ordinal.
+    pub fn with_service_target(self, ordinal: u32) -> Self {
         Self {
-            clients: Some(ordinal),
+            client_service_target: Some(ordinal),
             ..self
         }
     }
 
-    /// The same replicating servers with another primary, which the Service for clients selects.
-    pub fn led_by(mut self, primary: u32) -> Self {
+    /// Makes `primary` the primary of the replicating servers, and the pod that the client Service
+    /// selects.
+    pub fn with_primary(mut self, primary: u32) -> Self {
         let ordinals = self.members.keys().copied().collect();
-        self.engine = Engine::Gtid(Replication::led_by(Some(primary), ordinals));
-        self.clients = Some(primary);
-        self.members
-            .values_mut()
-            .for_each(|member| member.starts_read_only = Some(true));
+        self.engine = ClusterEngine::Gtid(SimReplication::with_primary(Some(primary), ordinals));
+        self.client_service_target = Some(primary);
+        for member in self.members.values_mut() {
+            member.starts_read_only = Some(true);
+        }
         self
     }
 
-    pub fn member(&mut self, ordinal: u32) -> &mut Member {
+    pub fn member(&mut self, ordinal: u32) -> &mut SimMember {
         self.members
             .get_mut(&ordinal)
             .expect("a member of this cluster")
     }
 
-    /// A new member, without a pod, on a new and empty volume.
-    pub fn grow(&mut self, ordinal: u32) {
-        self.as_galera().add(ordinal);
+    /// Adds a Galera member without a pod, on a new and empty volume.
+    pub fn add_galera_member(&mut self, ordinal: u32) {
+        self.as_galera().add_member(ordinal);
         self.add_member(ordinal);
     }
 
     pub(super) fn add_member(&mut self, ordinal: u32) {
         self.members.insert(
             ordinal,
-            Member {
-                pod: Pod::Absent,
-                ..Member::new(ordinal)
+            SimMember {
+                pod: PodState::Absent,
+                ..SimMember::new(ordinal)
             },
         );
     }
 
-    /// Its Galera; the test knows that it has one.
-    pub fn as_galera(&mut self) -> &mut Galera {
+    /// The cluster's Galera state. Panics if it is not a Galera cluster.
+    pub fn as_galera(&mut self) -> &mut SimGalera {
         match &mut self.engine {
-            Engine::Galera(galera) => galera,
-            Engine::Gtid(_) => panic!("{} is no Galera cluster", self.name),
+            ClusterEngine::Galera(galera) => galera,
+            ClusterEngine::Gtid(_) => panic!("{} is no Galera cluster", self.name),
         }
     }
 
-    pub fn as_replication(&mut self) -> &mut Replication {
+    pub fn as_replication(&mut self) -> &mut SimReplication {
         match &mut self.engine {
-            Engine::Gtid(replication) => replication,
-            Engine::Galera(_) => panic!("{} is a Galera cluster", self.name),
+            ClusterEngine::Gtid(replication) => replication,
+            ClusterEngine::Galera(_) => panic!("{} is a Galera cluster", self.name),
         }
     }
 
@@ -312,18 +321,20 @@ impl Cluster {
         let (running, down): (Vec<u32>, Vec<u32>) = self
             .members
             .keys()
-            .partition(|ordinal| self.engine.runs(**ordinal));
+            .partition(|ordinal| self.engine.is_running(**ordinal));
+
         for ordinal in running
             .into_iter()
             .rev()
             .filter(|ordinal| *ordinal >= replicas)
         {
             self.engine.stop(ordinal);
-            self.member(ordinal).pod = Pod::Absent;
+            self.member(ordinal).pod = PodState::Absent;
         }
+
         for ordinal in down.into_iter().filter(|ordinal| *ordinal < replicas) {
             self.engine.start(ordinal);
-            self.member(ordinal).pod = Pod::Running { ready: true };
+            self.member(ordinal).pod = PodState::Running { ready: true };
         }
     }
 
@@ -332,25 +343,25 @@ impl Cluster {
         self.engine.kill(ordinal);
         let member = self.member(ordinal);
         member.restarts += 5;
-        member.pod = Pod::Waiting {
+        member.pod = PodState::Waiting {
             reason: "CrashLoopBackOff",
             message: "back-off 2m40s restarting failed container",
         };
     }
 
-    pub fn pod(&self, ordinal: u32) -> String {
+    pub fn pod_name(&self, ordinal: u32) -> String {
         format!("{}-{ordinal}", self.name)
     }
 
-    pub fn ip(&self, ordinal: u32) -> String {
+    pub fn pod_ip(&self, ordinal: u32) -> String {
         format!("10.0.0.{}", 10 + ordinal)
     }
 
-    /// How others name the pod.
-    pub fn host(&self, ordinal: u32) -> String {
+    /// The DNS name of the pod.
+    pub fn pod_host(&self, ordinal: u32) -> String {
         format!(
             "{0}.{1}.{2}.svc.cluster.local",
-            self.pod(ordinal),
+            self.pod_name(ordinal),
             self.name,
             self.namespace
         )

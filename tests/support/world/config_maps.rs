@@ -1,47 +1,53 @@
-//! ConfigMaps with versions: a change that names an old one is refused.
+//! ConfigMaps with resource versions: a change that names an old version is refused.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::super::server::Answer;
+use super::super::server::FakeResponse;
 
 #[derive(Default)]
-pub struct ConfigMaps {
+pub struct ConfigMapStore {
     maps: BTreeMap<String, Value>,
     version: u64,
 }
 
-impl ConfigMaps {
+impl ConfigMapStore {
     pub fn objects(&self, namespace: Option<&str>) -> Vec<Value> {
-        let here = |map: &&Value| {
+        let is_in_namespace = |map: &&Value| {
             namespace.is_none_or(|namespace| map["metadata"]["namespace"] == namespace)
         };
-        self.maps.values().filter(here).cloned().collect()
+        self.maps
+            .values()
+            .filter(is_in_namespace)
+            .cloned()
+            .collect()
     }
 
-    /// What is kept under a key, read as JSON.
-    pub fn kept(&self, name: &str, key: &str) -> Value {
+    /// The value under `key` in the ConfigMap `name`, parsed as JSON; null if there is none.
+    pub fn json_value(&self, name: &str, key: &str) -> Value {
         self.maps
             .get(name)
             .and_then(|map| serde_json::from_str(map["data"][key].as_str()?).ok())
             .unwrap_or_default()
     }
 
-    pub fn create(&mut self, namespace: &str, mut map: Value) -> Answer {
+    pub fn create(&mut self, namespace: &str, mut map: Value) -> FakeResponse {
         let name = map["metadata"]["name"].as_str().unwrap().to_owned();
         if self.maps.contains_key(&name) {
-            return Answer::error(409, format!("configmaps \"{name}\" already exists"));
+            return FakeResponse::error(409, format!("configmaps \"{name}\" already exists"));
         }
         map["metadata"]["namespace"] = json!(namespace);
-        Answer::Json(self.store(&name, map))
+        FakeResponse::Json(self.store(&name, map))
     }
 
-    pub fn merge(&mut self, name: &str, patch: &Value) -> Answer {
+    pub fn merge_patch(&mut self, name: &str, patch: &Value) -> FakeResponse {
         let Some(mut map) = self.maps.get(name).cloned() else {
-            return Answer::error(404, format!("configmaps \"{name}\" not found"));
+            return FakeResponse::error(404, format!("configmaps \"{name}\" not found"));
         };
-        // The last backup depends on nothing else in it.
+
+        // The record of the last backup depends on nothing else in the ConfigMap, so it needs no
+        // version.
         let is_backup = patch["data"].as_object().unwrap().keys().eq(["backup"]);
         assert!(
             is_backup || patch["metadata"]["resourceVersion"].is_string(),
@@ -49,13 +55,14 @@ impl ConfigMaps {
         );
         if !is_backup && patch["metadata"]["resourceVersion"] != map["metadata"]["resourceVersion"]
         {
-            return Answer::error(
+            return FakeResponse::error(
                 409,
                 format!(
                     "Operation cannot be fulfilled on configmaps \"{name}\": the object has been modified"
                 ),
             );
         }
+
         for (key, value) in patch["data"].as_object().unwrap() {
             let data = map["data"].as_object_mut().unwrap();
             match value {
@@ -63,11 +70,11 @@ impl ConfigMaps {
                 value => drop(data.insert(key.clone(), value.clone())),
             }
         }
-        Answer::Json(self.store(name, map))
+        FakeResponse::Json(self.store(name, map))
     }
 
-    /// Of the map that was written last.
-    pub fn version(&self) -> String {
+    /// The resource version of the ConfigMap that was written last.
+    pub fn latest_version(&self) -> String {
         self.version.to_string()
     }
 

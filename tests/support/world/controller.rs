@@ -1,102 +1,113 @@
-//! The StatefulSet controller and the kubelets, as far as starting and stopping pods goes: one step per check, so that every state
-//! in between is seen.
+//! The StatefulSet controller and the kubelets, as far as starting and stopping pods goes: one step
+//! per check, so that every state in between is seen.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::super::server::{Answer, Request};
-use super::checks::Read;
-use super::{Asked, Cluster, Engine, ExecState, Pod, Shared, Sql, World};
+use super::super::server::{FakeResponse, Request};
+use super::checks::CheckRequest;
+use super::{
+    ApiCall, ClusterEngine, ExecBehavior, PodState, SharedWorld, SimCluster, SqlBehavior, World,
+};
 
-/// What of a set only matters when it changes.
+/// The state and settings of the simulated StatefulSet controller and kubelets.
 #[derive(Default)]
-pub struct Controller {
-    /// Without it the pods stay as a test has set them.
-    pub acts: bool,
-    pub ordered: bool,
-    pub start: u32,
+pub struct SimController {
+    /// Whether the controller acts. Otherwise the pods stay as a test has set them.
+    pub is_active: bool,
+    pub is_ordered: bool,
+    pub first_ordinal: u32,
     pub deletes_claims: bool,
     pub generation: u64,
-    observed: u64,
-    leaving: BTreeSet<u32>,
+    observed_generation: u64,
+    terminating: BTreeSet<u32>,
     bootstrap_node: Option<BootstrapNode>,
     /// A bootstrap node's server ends at once.
     pub bootstrap_node_fails: bool,
-    /// The first start of this ordinal as a joiner fails: its server keeps running and has left the group for good.
-    pub stuck: Option<u32>,
-    /// The bootstrap node ends once, when so many have joined it: evicted, which is a graceful shutdown, or killed.
-    pub bootstrap_node_ends: Option<BootstrapNodeEnds>,
+    /// The first start of this ordinal as a joiner fails: its server keeps running but has left the
+    /// group permanently.
+    pub stuck_joiner: Option<u32>,
+    /// If set, the bootstrap node ends once, after the given number of members have joined it.
+    pub bootstrap_node_exit: Option<BootstrapNodeExit>,
     /// No node has room for the pod of this ordinal.
-    pub no_room: Option<u32>,
+    pub unschedulable_ordinal: Option<u32>,
     /// The test allows the deletion of PVCs.
-    pub prunes: bool,
-    /// A pod of this ordinal bootstraps a cluster of its own instead of joining.
-    pub stray: Option<u32>,
-    /// Volumes that outlive the node they were made for.
-    pub network_volumes: bool,
+    pub allows_claim_deletion: bool,
+    /// The pod of this ordinal bootstraps its own cluster instead of joining.
+    pub stray_bootstrapper: Option<u32>,
+    /// The volumes are network storage, which outlives the node that it was created for.
+    pub has_network_volumes: bool,
     /// The controller does nothing, as if it were down.
-    pub idle: bool,
+    pub is_down: bool,
     pub labels: Value,
-    /// The set has the object `ordinals`, which its author has left out.
-    pub writes_ordinals: bool,
+    /// The StatefulSet has `spec.ordinals`, although its author left it out.
+    pub has_ordinals_field: bool,
     /// The request that began the current check, until the other one arrives.
-    pub(super) check: Option<Read>,
+    pub(super) pending_check: Option<CheckRequest>,
 }
 
+/// When and how the bootstrap node ends: evicted (a graceful shutdown) or killed.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct BootstrapNodeEnds {
-    pub joined: usize,
-    pub cleanly: bool,
+pub struct BootstrapNodeExit {
+    pub after_joiners: usize,
+    pub is_graceful: bool,
 }
 
 struct BootstrapNode {
     ordinal: u32,
     object: Value,
-    state: State,
+    state: BootstrapNodeState,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum BootstrapNodeState {
     Starting,
     Running,
-    Leaving,
+    Terminating,
     Ended,
 }
 
-const CREATING: Pod = Pod::Waiting {
+const CONTAINER_CREATING: PodState = PodState::Waiting {
     reason: "ContainerCreating",
     message: "",
 };
 
-impl Cluster {
-    /// A set whose controller acts.
-    pub fn controlled(mut self, ordered: bool) -> Self {
-        self.controller.acts = true;
-        self.controller.ordered = ordered;
-        (self.controller.generation, self.controller.observed) = (1, 1);
+impl SimCluster {
+    /// Activates the StatefulSet controller, with the pod management policy OrderedReady or
+    /// Parallel.
+    pub fn with_controller(mut self, is_ordered: bool) -> Self {
+        self.controller.is_active = true;
+        self.controller.is_ordered = is_ordered;
+        (
+            self.controller.generation,
+            self.controller.observed_generation,
+        ) = (1, 1);
         self
     }
 
-    fn wants(&self, ordinal: u32) -> bool {
-        (self.controller.start..self.controller.start + self.replicas).contains(&ordinal)
+    fn is_desired_ordinal(&self, ordinal: u32) -> bool {
+        (self.controller.first_ordinal..self.controller.first_ordinal + self.replicas)
+            .contains(&ordinal)
     }
 
-    /// One step of the controllers that act on the set.
+    /// Advances the operator, the kubelets and the StatefulSet controller by one step.
     pub fn tick(&mut self) {
-        if !self.controller.acts || self.controller.idle {
+        if !self.controller.is_active || self.controller.is_down {
             return;
         }
-        self.controller.observed = self.controller.generation;
+
+        self.controller.observed_generation = self.controller.generation;
         self.tick_operator();
         self.tick_bootstrap_node();
         self.tick_kubelets();
         self.tick_controller();
+
         for (ordinal, member) in &mut self.members {
-            if let Pod::Running { ready } = &mut member.pod {
+            if let PodState::Running { ready } = &mut member.pod {
                 *ready = match &self.engine {
-                    Engine::Galera(galera) => galera.serves(*ordinal),
-                    Engine::Gtid(_) => true,
+                    ClusterEngine::Galera(galera) => galera.is_serving(*ordinal),
+                    ClusterEngine::Gtid(_) => true,
                 };
             }
         }
@@ -107,29 +118,31 @@ impl Cluster {
             .controller
             .bootstrap_node
             .as_ref()
-            .filter(|bootstrap_node| bootstrap_node.state == State::Running)
+            .filter(|bootstrap_node| bootstrap_node.state == BootstrapNodeState::Running)
         else {
             return;
         };
-        let (ordinal, Some(ends)) = (bootstrap_node.ordinal, self.controller.bootstrap_node_ends)
+        let (ordinal, Some(exit)) = (bootstrap_node.ordinal, self.controller.bootstrap_node_exit)
         else {
             return;
         };
+
         if !self
             .as_galera()
-            .primaries()
+            .primary_components()
             .iter()
-            .any(|members| members.contains(&ordinal) && members.len() > ends.joined)
+            .any(|members| members.contains(&ordinal) && members.len() > exit.after_joiners)
         {
             return;
         }
-        if ends.cleanly {
+
+        if exit.is_graceful {
             self.as_galera().stop(ordinal);
         } else {
             self.as_galera().kill(&[ordinal]);
         }
-        self.controller.bootstrap_node_ends = None;
-        self.controller.bootstrap_node.as_mut().unwrap().state = State::Ended;
+        self.controller.bootstrap_node_exit = None;
+        self.controller.bootstrap_node.as_mut().unwrap().state = BootstrapNodeState::Ended;
     }
 
     fn tick_bootstrap_node(&mut self) {
@@ -144,75 +157,83 @@ impl Cluster {
         let Some(bootstrap_node) = &mut self.controller.bootstrap_node else {
             return;
         };
+
         let ordinal = bootstrap_node.ordinal;
         match bootstrap_node.state {
-            State::Starting if is_blocked => {}
-            State::Starting => {
-                bootstrap_node.state = if fails { State::Ended } else { State::Running };
+            BootstrapNodeState::Starting if is_blocked => {}
+            BootstrapNodeState::Starting => {
+                bootstrap_node.state = if fails {
+                    BootstrapNodeState::Ended
+                } else {
+                    BootstrapNodeState::Running
+                };
                 self.as_galera().bootstrap(ordinal, !fails);
             }
-            State::Leaving => {
+            BootstrapNodeState::Terminating => {
                 self.controller.bootstrap_node = None;
-                if self.engine.runs(ordinal) {
+                if self.engine.is_running(ordinal) {
                     self.as_galera().stop(ordinal);
                 }
             }
-            State::Running | State::Ended => {}
+            BootstrapNodeState::Running | BootstrapNodeState::Ended => {}
         }
     }
 
     fn tick_kubelets(&mut self) {
-        for ordinal in std::mem::take(&mut self.controller.leaving) {
-            if self.lingers(ordinal) {
-                self.controller.leaving.insert(ordinal);
+        for ordinal in std::mem::take(&mut self.controller.terminating) {
+            if self.advance_termination(ordinal) {
+                self.controller.terminating.insert(ordinal);
                 continue;
             }
             // A server that crashed keeps the files of its crash.
-            if self.engine.runs(ordinal) {
+            if self.engine.is_running(ordinal) {
                 self.engine.stop(ordinal);
             }
-            if self.seeding.parked.contains(&ordinal) {
-                self.controller.leaving.insert(ordinal);
+            if self.seeding.parked_pods.contains(&ordinal) {
+                self.controller.terminating.insert(ordinal);
                 continue;
             }
+
             let member = self.member(ordinal);
-            member.pod = Pod::Absent;
-            member.remade += 1;
+            member.pod = PodState::Absent;
+            member.pod_recreations += 1;
             member.role = None;
             member.starts_read_only = member.next_starts_read_only.or(member.starts_read_only);
             // Kubernetes keeps a PVC as long as its pod exists.
-            if std::mem::take(&mut member.claim_deleted) {
+            if std::mem::take(&mut member.is_claim_deleted) {
                 member.has_claim = false;
             }
         }
+
         let creating: Vec<u32> = self
             .members
             .iter()
-            .filter(|(_, member)| member.pod == CREATING)
+            .filter(|(_, member)| member.pod == CONTAINER_CREATING)
             .map(|(ordinal, _)| *ordinal)
             .collect();
         for ordinal in creating {
             assert!(
-                !self.engine.runs(ordinal),
+                !self.engine.is_running(ordinal),
                 "two servers on the volume of {}",
-                self.pod(ordinal)
+                self.pod_name(ordinal)
             );
-            if let Some(pod) = self.comes_up(ordinal) {
+            if let Some(pod) = self.startup_failure(ordinal) {
                 self.member(ordinal).pod = pod;
                 continue;
             }
-            if self.controller.stray == Some(ordinal) {
-                self.as_galera().cut(&[&[], &[ordinal]]);
+
+            if self.controller.stray_bootstrapper == Some(ordinal) {
+                self.as_galera().partition_network(&[&[], &[ordinal]]);
                 self.as_galera().mark_safe(ordinal);
                 self.as_galera().bootstrap(ordinal, true);
             } else {
                 self.start_server(ordinal);
             }
-            if self.controller.stuck == Some(ordinal) {
-                self.controller.stuck = None;
+            if self.controller.stuck_joiner == Some(ordinal) {
+                self.controller.stuck_joiner = None;
                 self.as_galera().disconnect(ordinal);
             }
-            self.member(ordinal).pod = Pod::Running { ready: false };
+            self.member(ordinal).pod = PodState::Running { ready: false };
         }
     }
 
@@ -220,38 +241,42 @@ impl Cluster {
         let present: Vec<u32> = self
             .members
             .iter()
-            .filter(|(_, member)| member.pod != Pod::Absent)
-            .map(|(o, _)| *o)
+            .filter(|(_, member)| member.pod != PodState::Absent)
+            .map(|(ordinal, _)| *ordinal)
             .collect();
-        let ready = |cluster: &Self, ordinal: u32| {
-            cluster.members[&ordinal].pod == Pod::Running { ready: true }
+        let is_ready = |cluster: &Self, ordinal: u32| {
+            cluster.members[&ordinal].pod == PodState::Running { ready: true }
         };
-        let ordered = self.controller.ordered;
+
+        let is_ordered = self.controller.is_ordered;
         for ordinal in present
             .iter()
             .rev()
             .copied()
-            .filter(|ordinal| !self.wants(*ordinal))
+            .filter(|ordinal| !self.is_desired_ordinal(*ordinal))
             .collect::<Vec<_>>()
         {
-            // The controller waits for an unready pod below before it continues from the top (safety B1).
-            if ordered
+            // The controller waits for an unready pod below before it continues from the top
+            // (safety B1).
+            if is_ordered
                 && present
                     .iter()
-                    .any(|other| *other != ordinal && !ready(self, *other))
+                    .any(|other| *other != ordinal && !is_ready(self, *other))
             {
                 return;
             }
-            self.controller.leaving.insert(ordinal);
+            self.controller.terminating.insert(ordinal);
             if self.controller.deletes_claims {
                 self.member(ordinal).has_claim = false;
             }
-            if ordered {
+            if is_ordered {
                 return;
             }
         }
-        let wanted: Vec<u32> =
-            (self.controller.start..self.controller.start + self.replicas).collect();
+
+        let wanted: Vec<u32> = (self.controller.first_ordinal
+            ..self.controller.first_ordinal + self.replicas)
+            .collect();
         for ordinal in wanted {
             let bootstrap_pod = self
                 .controller
@@ -259,53 +284,54 @@ impl Cluster {
                 .as_ref()
                 .map(|node| &node.object);
             assert!(
-                bootstrap_pod.is_none_or(|pod| pod["spec"]["hostname"] != self.pod(ordinal)),
+                bootstrap_pod.is_none_or(|pod| pod["spec"]["hostname"] != self.pod_name(ordinal)),
                 "two pods have the host name {}",
-                self.pod(ordinal)
+                self.pod_name(ordinal)
             );
             if !self.members.contains_key(&ordinal) {
-                self.grow(ordinal);
+                self.add_galera_member(ordinal);
             }
-            let room = self.controller.no_room != Some(ordinal);
-            if self.members[&ordinal].pod == Pod::Absent {
-                self.make(ordinal);
+            let is_schedulable = self.controller.unschedulable_ordinal != Some(ordinal);
+            if self.members[&ordinal].pod == PodState::Absent {
+                self.assign_revision(ordinal);
                 let member = self.member(ordinal);
                 // The process that hung was in the previous pod.
-                if member.sql == Sql::Unresponsive {
-                    member.sql = Sql::Answers;
+                if member.sql == SqlBehavior::Unresponsive {
+                    member.sql = SqlBehavior::Responds;
                 }
-                member.pod = if room {
-                    CREATING
+                member.pod = if is_schedulable {
+                    CONTAINER_CREATING
                 } else {
-                    Pod::Pending("0/3 nodes are available: 3 Insufficient memory.")
+                    PodState::Pending("0/3 nodes are available: 3 Insufficient memory.")
                 };
                 if !member.has_claim {
                     if member.claim_node.take().is_some() {
                         member.node = "n1".to_owned();
                     }
                     member.has_claim = true;
-                    member.claims_remade += 1;
+                    member.claim_recreations += 1;
                     match &mut self.engine {
-                        Engine::Galera(galera) => galera.wipe(ordinal),
-                        Engine::Gtid(replication) => replication.wipe(ordinal),
+                        ClusterEngine::Galera(galera) => galera.wipe_volume(ordinal),
+                        ClusterEngine::Gtid(replication) => replication.wipe_volume(ordinal),
                     }
                 }
-                if ordered {
+                if is_ordered {
                     return;
                 }
-            } else if ordered && !ready(self, ordinal) {
+            } else if is_ordered && !is_ready(self, ordinal) {
                 return;
             }
         }
-        self.roll();
+
+        self.advance_rollout();
     }
 
-    pub(super) fn leave(&mut self, ordinal: u32) {
-        self.controller.leaving.insert(ordinal);
+    pub(super) fn terminate_pod(&mut self, ordinal: u32) {
+        self.controller.terminating.insert(ordinal);
     }
 
-    pub fn is_leaving(&self, ordinal: u32) -> bool {
-        self.controller.leaving.contains(&ordinal)
+    pub fn is_terminating(&self, ordinal: u32) -> bool {
+        self.controller.terminating.contains(&ordinal)
     }
 
     pub fn generation(&self) -> u64 {
@@ -313,28 +339,33 @@ impl Cluster {
     }
 
     pub fn observed_generation(&self) -> u64 {
-        self.controller.observed.max(1)
+        self.controller.observed_generation.max(1)
     }
 
-    /// The bootstrap pod, as the API server has it.
-    pub fn bootstrap_node(&self) -> Option<Value> {
+    /// The bootstrap pod, as the API server returns it.
+    pub fn bootstrap_pod(&self) -> Option<Value> {
         let bootstrap_node = self.controller.bootstrap_node.as_ref()?;
-        let running =
-            bootstrap_node.state == State::Running || bootstrap_node.state == State::Leaving;
+        let running = bootstrap_node.state == BootstrapNodeState::Running
+            || bootstrap_node.state == BootstrapNodeState::Terminating;
         let state = match bootstrap_node.state {
-            State::Starting => json!({ "waiting": { "reason": "ContainerCreating" } }),
-            State::Running | State::Leaving => json!({ "running": {} }),
-            State::Ended => json!({ "terminated": { "exitCode": 1, "reason": "Error" } }),
+            BootstrapNodeState::Starting => json!({ "waiting": { "reason": "ContainerCreating" } }),
+            BootstrapNodeState::Running | BootstrapNodeState::Terminating => {
+                json!({ "running": {} })
+            }
+            BootstrapNodeState::Ended => {
+                json!({ "terminated": { "exitCode": 1, "reason": "Error" } })
+            }
         };
+
         let mut object = bootstrap_node.object.clone();
-        if bootstrap_node.state == State::Leaving {
+        if bootstrap_node.state == BootstrapNodeState::Terminating {
             object["metadata"]["deletionTimestamp"] = json!("2026-01-02T04:00:00Z");
         }
         object["spec"]["nodeName"] = json!("n1");
         // No readiness gate is ever satisfied here.
         let ready = running && object["spec"]["readinessGates"].is_null();
         object["status"] = json!({
-            "phase": if bootstrap_node.state == State::Ended { "Failed" } else { "Running" }, "podIP": self.ip(bootstrap_node.ordinal),
+            "phase": if bootstrap_node.state == BootstrapNodeState::Ended { "Failed" } else { "Running" }, "podIP": self.pod_ip(bootstrap_node.ordinal),
             "conditions": [{ "type": "Ready", "status": if ready { "True" } else { "False" } }],
             "containerStatuses": [{ "name": "mariadb", "image": self.image, "imageID": "i@sha256:1", "ready": running,
                 "restartCount": 0, "state": state, "lastState": {} }],
@@ -343,19 +374,21 @@ impl Cluster {
         Some(object)
     }
 
-    /// Applies JSON-patch operations as RFC 6902 has it; `None`: a test does not hold, or the parent of a field is not there.
-    fn patch(&mut self, operations: &Value) -> Option<()> {
+    /// Applies RFC 6902 JSON-patch operations to the StatefulSet. Returns `None` if a test fails or
+    /// the parent of a field is missing.
+    fn patch_stateful_set(&mut self, operations: &Value) -> Option<()> {
         let mut object = self.stateful_set();
-        apply(&mut object, operations)?;
-        let (spec, number) = (&object["spec"], |value: &Value| {
-            u32::try_from(value.as_u64().unwrap_or(0)).unwrap()
-        });
+        apply_json_patch(&mut object, operations)?;
+        let spec = &object["spec"];
+        let number = |value: &Value| u32::try_from(value.as_u64().unwrap_or(0)).unwrap();
+
         self.replicas = number(&spec["replicas"]);
-        self.controller.start = number(&spec["ordinals"]["start"]);
-        self.controller.writes_ordinals = !spec["ordinals"].is_null();
+        self.controller.first_ordinal = number(&spec["ordinals"]["start"]);
+        self.controller.has_ordinals_field = !spec["ordinals"].is_null();
         self.controller.deletes_claims =
             spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete";
         self.patch_rollout(spec);
+
         assert_eq!(
             self.stateful_set()["spec"],
             *spec,
@@ -365,16 +398,17 @@ impl Cluster {
         Some(())
     }
 
-    /// Another client scales the set.
+    /// Scales the StatefulSet as another client would.
     pub fn scale_from_outside(&mut self, replicas: u32) {
         self.replicas = replicas;
         self.controller.generation += 1;
     }
 }
 
-/// Changes `object` by JSON-patch operations, all of them or none.
-pub(super) fn apply(object: &mut Value, operations: &Value) -> Option<()> {
-    let tests = operations
+/// Applies JSON-patch operations to `object`, all or none. Asserts that they test the state that
+/// they were made for.
+pub(super) fn apply_json_patch(object: &mut Value, operations: &Value) -> Option<()> {
+    let test_count = operations
         .as_array()
         .unwrap()
         .iter()
@@ -385,112 +419,123 @@ pub(super) fn apply(object: &mut Value, operations: &Value) -> Option<()> {
         let path = operation["path"].as_str().unwrap();
         operation["op"] == "test" || path.starts_with("/metadata/labels/")
     });
+
     assert!(
-        tests >= 2 || (tests == 1 && only_labels),
+        test_count >= 2 || (test_count == 1 && only_labels),
         "a change must test what it was made for: {operations}"
     );
+
     let operations: json_patch::Patch = serde_json::from_value(operations.clone()).unwrap();
     json_patch::patch(object, &operations).ok()
 }
 
-impl Shared {
-    /// What operations write, and read of it.
-    pub(super) fn operations(
+impl SharedWorld {
+    /// Handles the writes of operations, and the reads of what they wrote. Returns `None` for other
+    /// requests.
+    pub(super) fn handle_operation_request(
         &self,
         world: &mut World,
-        asked: &Asked,
+        api_call: &ApiCall,
         request: &Request,
-    ) -> Option<Answer> {
-        let namespace = asked.namespace.clone().unwrap_or_default();
+    ) -> Option<FakeResponse> {
+        let namespace = api_call.namespace.clone().unwrap_or_default();
         let body = || serde_json::from_slice::<Value>(&request.body).unwrap();
         // A command may wait for the deletion of a pod.
-        if let ("get", "pods", Some(name)) =
-            (asked.verb, asked.resource.as_str(), asked.name.as_deref())
-        {
-            let goes = |cluster: &&mut Cluster| {
-                cluster
-                    .members
-                    .keys()
-                    .any(|ordinal| cluster.is_leaving(*ordinal) && cluster.pod(*ordinal) == name)
+        if let ("get", "pods", Some(name)) = (
+            api_call.verb,
+            api_call.resource.as_str(),
+            api_call.name.as_deref(),
+        ) {
+            let is_terminating_pod = |cluster: &&mut SimCluster| {
+                cluster.members.keys().any(|ordinal| {
+                    cluster.is_terminating(*ordinal) && cluster.pod_name(*ordinal) == name
+                })
             };
             world
                 .clusters
                 .iter_mut()
-                .filter(goes)
-                .for_each(Cluster::tick);
+                .filter(is_terminating_pod)
+                .for_each(SimCluster::tick);
         }
-        match (asked.verb, asked.resource.as_str(), asked.name.as_deref()) {
+
+        match (
+            api_call.verb,
+            api_call.resource.as_str(),
+            api_call.name.as_deref(),
+        ) {
             // A command may wait for the operator to move the primary.
             ("get", "mariadbs", Some(name)) => {
                 world
                     .clusters
                     .iter_mut()
                     .filter(|cluster| cluster.name == name)
-                    .for_each(Cluster::move_primary);
+                    .for_each(SimCluster::move_primary);
                 None
             }
             ("create", "configmaps", None) => Some(world.config_maps.create(&namespace, body())),
-            ("patch", "configmaps", Some(name)) => Some(world.config_maps.merge(name, &body())),
+            ("patch", "configmaps", Some(name)) => {
+                Some(world.config_maps.merge_patch(name, &body()))
+            }
             ("patch", "mariadbs", Some(name)) => {
-                let dry_run = request.query("dryRun").is_some();
+                let dry_run = request.query_param("dryRun").is_some();
                 let answer = world.cluster(name).patch_operator(&body(), dry_run);
                 let refused = || {
-                    Answer::error(
+                    FakeResponse::error(
                         422,
                         "the server rejected our request due to an error in our request",
                     )
                 };
-                Some(answer.map_or_else(refused, Answer::Json))
+                Some(answer.map_or_else(refused, FakeResponse::Json))
             }
             ("patch", "services", Some(name)) => {
-                let leads = |cluster: &&mut Cluster| {
+                let has_service = |cluster: &&mut SimCluster| {
                     cluster
                         .services()
                         .iter()
                         .any(|service| service["metadata"]["name"] == name)
                 };
-                let cluster = world.clusters.iter_mut().find(leads)?;
+                let cluster = world.clusters.iter_mut().find(has_service)?;
                 let answer =
-                    cluster.patch_service(name, &body(), request.query("dryRun").is_some());
+                    cluster.patch_service(name, &body(), request.query_param("dryRun").is_some());
                 let refused = || {
-                    Answer::error(
+                    FakeResponse::error(
                         422,
                         "the server rejected our request due to an error in our request",
                     )
                 };
-                Some(answer.map_or_else(refused, Answer::Json))
+                Some(answer.map_or_else(refused, FakeResponse::Json))
             }
             ("patch", "statefulsets", Some(name)) => {
                 let cluster = world.cluster(name);
-                let old = (
+                let previous_spec = (
                     cluster.replicas,
-                    cluster.controller.start,
+                    cluster.controller.first_ordinal,
                     cluster.controller.deletes_claims,
                     cluster.controller.generation,
                 );
-                let template = (
+                let previous_template = (
                     cluster.image.clone(),
                     cluster.partition,
-                    cluster.rolling.clone(),
+                    cluster.rollout.clone(),
                 );
-                if cluster.patch(&body()).is_none() {
-                    return Some(Answer::error(
+                if cluster.patch_stateful_set(&body()).is_none() {
+                    return Some(FakeResponse::error(
                         422,
                         "the server rejected our request due to an error in our request",
                     ));
                 }
                 let object = cluster.stateful_set();
-                if request.query("dryRun").is_some() {
+                if request.query_param("dryRun").is_some() {
                     let controller = &mut cluster.controller;
                     (
                         cluster.replicas,
-                        controller.start,
+                        controller.first_ordinal,
                         controller.deletes_claims,
                         controller.generation,
-                    ) = old;
-                    (cluster.image, cluster.partition, cluster.rolling) = template;
+                    ) = previous_spec;
+                    (cluster.image, cluster.partition, cluster.rollout) = previous_template;
                 }
-                Some(Answer::Json(object))
+                Some(FakeResponse::Json(object))
             }
             ("create", "persistentvolumeclaims", None) => {
                 let object = body();
@@ -498,79 +543,86 @@ impl Shared {
                     .as_str()
                     .unwrap()
                     .to_owned();
-                Some(world.cluster(&set).make_claim(&object, request))
+                Some(world.cluster(&set).create_claim(&object, request))
             }
-            ("create", "pods", None) if request.query("dryRun").is_none() => {
-                Some(create(world, &namespace, body()))
+            ("create", "pods", None) if request.query_param("dryRun").is_none() => {
+                Some(create_bootstrap_pod(world, &namespace, body()))
             }
             ("delete", "persistentvolumeclaims", Some(name)) => {
                 let claim = world
                     .clusters
                     .iter()
-                    .flat_map(Cluster::claims)
+                    .flat_map(SimCluster::claims)
                     .find(|claim| claim["metadata"]["name"] == name)?;
                 assert_eq!(
                     body()["preconditions"]["uid"],
                     claim["metadata"]["uid"],
                     "a claim is deleted by its uid"
                 );
-                if is_dry(request) {
-                    return Some(Answer::Json(claim));
+                if is_dry_run_delete(request) {
+                    return Some(FakeResponse::Json(claim));
                 }
                 for cluster in &mut world.clusters {
                     cluster
                         .volumes
-                        .others
+                        .other_claims
                         .retain(|other| other["metadata"]["name"] != name);
                 }
                 let Some((set, ordinal)) = name
                     .strip_prefix("data-")
                     .and_then(|name| name.rsplit_once('-'))
                 else {
-                    return Some(Answer::Json(claim));
+                    return Some(FakeResponse::Json(claim));
                 };
-                super::volumes::delete(world.cluster(set), name, ordinal.parse().unwrap());
-                Some(Answer::Json(claim))
+                super::volumes::delete_claim(world.cluster(set), name, ordinal.parse().unwrap());
+                Some(FakeResponse::Json(claim))
             }
             ("create", "pods/eviction", Some(name)) => {
                 let allowed = world.clusters.iter().any(|cluster| {
                     name.starts_with(&cluster.name) && cluster.disruptions_allowed > 0
                 });
                 if !allowed {
-                    world.held_back += u32::from(request.query("dryRun").is_none());
-                    return Some(Answer::error(
+                    world.refused_evictions += u32::from(request.query_param("dryRun").is_none());
+                    return Some(FakeResponse::error(
                         429,
                         "Cannot evict pod as it would violate the pod's disruption budget.",
                     ));
                 }
                 let options = body()["deleteOptions"].clone();
-                Some(delete(
+                Some(delete_pod(
                     world,
                     name,
                     &options,
-                    request.query("dryRun") == Some("All"),
+                    request.query_param("dryRun") == Some("All"),
                 ))
             }
             ("patch", "pods", Some(name)) => {
-                let cluster = world
-                    .clusters
-                    .iter_mut()
-                    .find(|cluster| cluster.members.keys().any(|it| cluster.pod(*it) == name))?;
-                let answer = cluster.patch_pod(name, &body(), request.query("dryRun").is_some());
+                let cluster = world.clusters.iter_mut().find(|cluster| {
+                    cluster
+                        .members
+                        .keys()
+                        .any(|ordinal| cluster.pod_name(*ordinal) == name)
+                })?;
+                let answer =
+                    cluster.patch_pod(name, &body(), request.query_param("dryRun").is_some());
                 let refused = || {
-                    Answer::error(
+                    FakeResponse::error(
                         422,
                         "the server rejected our request due to an error in our request",
                     )
                 };
-                Some(answer.map_or_else(refused, Answer::Json))
+                Some(answer.map_or_else(refused, FakeResponse::Json))
             }
-            ("delete", "pods", Some(name)) => Some(delete(world, name, &body(), is_dry(request))),
+            ("delete", "pods", Some(name)) => {
+                Some(delete_pod(world, name, &body(), is_dry_run_delete(request)))
+            }
             ("get", "pods", Some(name)) => world
                 .clusters
                 .iter()
-                .filter_map(Cluster::bootstrap_node)
-                .find_map(|pod| (pod["metadata"]["name"] == name).then_some(Answer::Json(pod))),
+                .filter_map(SimCluster::bootstrap_pod)
+                .find_map(|pod| {
+                    (pod["metadata"]["name"] == name).then_some(FakeResponse::Json(pod))
+                }),
             ("get", "pods/exec", Some(name)) => {
                 let (set, ordinal) = world.clusters.iter().find_map(|cluster| {
                     let bootstrap_node = cluster.controller.bootstrap_node.as_ref()?;
@@ -578,8 +630,8 @@ impl Shared {
                         .then(|| (cluster.name.clone(), bootstrap_node.ordinal))
                 })?;
                 let shared = self.clone();
-                Some(Answer::exec(move |exec| {
-                    shared.run(exec, set, ordinal, ExecState::Answers)
+                Some(FakeResponse::exec(move |exec| {
+                    shared.run_script(exec, set, ordinal, ExecBehavior::Responds)
                 }))
             }
             _ => None,
@@ -587,16 +639,17 @@ impl Shared {
     }
 }
 
-fn create(world: &mut World, namespace: &str, mut object: Value) -> Answer {
+fn create_bootstrap_pod(world: &mut World, namespace: &str, mut object: Value) -> FakeResponse {
     let name = object["metadata"]["name"].as_str().unwrap().to_owned();
     let set = object["metadata"]["labels"]["kubectl-mariadb/bootstrap"]
         .as_str()
         .expect("no other bare pod is created")
         .to_owned();
     let cluster = world.cluster(&set);
-    if cluster.bootstrap_node().is_some() {
-        return Answer::error(409, format!("pods \"{name}\" already exists"));
+    if cluster.bootstrap_pod().is_some() {
+        return FakeResponse::error(409, format!("pods \"{name}\" already exists"));
     }
+
     let ordinal: u32 = name
         .trim_end_matches("-bootstrap")
         .rsplit('-')
@@ -605,9 +658,10 @@ fn create(world: &mut World, namespace: &str, mut object: Value) -> Answer {
         .parse()
         .unwrap();
     assert!(
-        !cluster.wants(ordinal),
+        !cluster.is_desired_ordinal(ordinal),
         "the set would start a second server on that volume"
     );
+
     object["metadata"]["namespace"] = json!(namespace);
     object["metadata"]["creationTimestamp"] = json!("2026-01-02T04:00:00Z");
     object["metadata"]["uid"] = json!(format!("uid-{name}"));
@@ -615,44 +669,47 @@ fn create(world: &mut World, namespace: &str, mut object: Value) -> Answer {
     cluster.controller.bootstrap_node = Some(BootstrapNode {
         ordinal,
         object: object.clone(),
-        state: State::Starting,
+        state: BootstrapNodeState::Starting,
     });
-    Answer::Json(object)
+    FakeResponse::Json(object)
 }
 
-/// Whether it is a dry run; requested twice, because a proxy may drop the body of a DELETE.
-fn is_dry(request: &Request) -> bool {
+/// Whether a DELETE is a dry run. It must say so in both body and query, because a proxy may drop
+/// the body.
+fn is_dry_run_delete(request: &Request) -> bool {
     let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-    let (said, dry) = (
-        body["dryRun"] == json!(["All"]),
-        request.query("dryRun") == Some("All"),
+    let in_body = body["dryRun"] == json!(["All"]);
+    let in_query = request.query_param("dryRun") == Some("All");
+    assert_eq!(
+        in_body, in_query,
+        "the body and the query of a DELETE must agree"
     );
-    assert_eq!(said, dry, "the body and the query of a DELETE must agree");
-    dry
+    in_query
 }
 
-fn delete(world: &mut World, name: &str, options: &Value, dry_run: bool) -> Answer {
+fn delete_pod(world: &mut World, name: &str, options: &Value, dry_run: bool) -> FakeResponse {
     let member = world.clusters.iter_mut().find_map(|cluster| {
         let ordinal = cluster
             .members
             .keys()
             .copied()
-            .find(|ordinal| cluster.pod(*ordinal) == name)?;
+            .find(|ordinal| cluster.pod_name(*ordinal) == name)?;
         Some((cluster, ordinal))
     });
     if let Some((cluster, ordinal)) = member {
         let Some(pod) = cluster.pod_object(ordinal) else {
-            return Answer::error(404, format!("pods \"{name}\" not found"));
+            return FakeResponse::error(404, format!("pods \"{name}\" not found"));
         };
         assert_eq!(
             options["preconditions"]["uid"], pod["metadata"]["uid"],
             "a pod is deleted by its uid"
         );
         if !dry_run {
-            cluster.controller.leaving.insert(ordinal);
+            cluster.controller.terminating.insert(ordinal);
         }
-        return Answer::Json(pod);
+        return FakeResponse::Json(pod);
     }
+
     let mut bootstrap_nodes = world
         .clusters
         .iter_mut()
@@ -660,12 +717,12 @@ fn delete(world: &mut World, name: &str, options: &Value, dry_run: bool) -> Answ
     let Some(bootstrap_node) =
         bootstrap_nodes.find(|bootstrap_node| bootstrap_node.object["metadata"]["name"] == name)
     else {
-        return Answer::error(404, format!("pods \"{name}\" not found"));
+        return FakeResponse::error(404, format!("pods \"{name}\" not found"));
     };
     assert_eq!(
         options["preconditions"]["uid"], bootstrap_node.object["metadata"]["uid"],
         "a pod is deleted by its uid"
     );
-    bootstrap_node.state = State::Leaving;
-    Answer::Json(bootstrap_node.object.clone())
+    bootstrap_node.state = BootstrapNodeState::Terminating;
+    FakeResponse::Json(bootstrap_node.object.clone())
 }

@@ -1,83 +1,91 @@
 //! Dumps of databases. A physical backup of this world is the text that its databases hold.
 
-use super::super::streams::Exec;
-use super::Shared;
-use super::tables::{Scratch, dump_of};
+use super::super::streams::FakeExec;
+use super::SharedWorld;
+use super::tables::{ScratchDatabases, render_dump};
 
-/// What is in the databases of a cluster, and how dumps of them end.
-pub struct Databases {
-    pub hold: String,
+/// The contents of a cluster's databases, and how dumps of them end.
+pub struct SimDatabases {
+    pub content: String,
     /// How the next dump ends.
-    pub fate: Fate,
+    pub next_dump_outcome: DumpOutcome,
     /// The next load stops halfway.
     pub is_full: bool,
     /// The binary log leaves out a database, so that a restore cannot be staged.
     pub filters_binary_log: bool,
-    pub scratch: Scratch,
+    pub scratch: ScratchDatabases,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Fate {
+pub enum DumpOutcome {
     #[default]
-    Whole,
+    Complete,
     /// The program ends with an error.
     Fails,
     /// The end of the output is lost, and the exit code is 0.
-    LosesItsEnd,
+    Truncated,
 }
 
-impl Default for Databases {
+impl Default for SimDatabases {
     fn default() -> Self {
         Self {
-            hold: "all rows".to_owned(),
-            fate: Fate::Whole,
+            content: "all rows".to_owned(),
+            next_dump_outcome: DumpOutcome::Complete,
             is_full: false,
             filters_binary_log: false,
-            scratch: Scratch::default(),
+            scratch: ScratchDatabases::default(),
         }
     }
 }
 
-impl Shared {
-    pub(super) async fn dump(self, mut exec: Exec, cluster: String, script: Vec<String>) {
+impl SharedWorld {
+    pub(super) async fn run_dump_script(
+        self,
+        mut exec: FakeExec,
+        cluster: String,
+        script: Vec<String>,
+    ) {
         let call = script.last().unwrap();
         let database = call
             .strip_prefix("dump ")
             .map(|name| name.trim_matches('\''));
-        let (hold, fate) = {
+        let (content, outcome) = {
             let mut world = self.lock();
             let databases = &mut world.cluster(&cluster).databases;
             let text = match database {
-                Some(name) => dump_of(name, databases.text_of(name)),
-                None => databases.hold.clone(),
+                Some(name) => render_dump(name, databases.text_of(name)),
+                None => databases.content.clone(),
             };
-            (text, std::mem::take(&mut databases.fate))
+            (text, std::mem::take(&mut databases.next_dump_outcome))
         };
+
         if super::relay::is_relayed(&script) {
-            let size = hold.len();
-            let said = format!(
+            let size = content.len();
+            let report = format!(
                 "gtid_slave_pos='0-100-7'\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
             );
-            return self.send_to_peer(exec, &script, &hold, &said).await;
+            return self.send_to_peer(exec, &script, &content, &report).await;
         }
-        let sent = if fate == Fate::Whole {
-            &hold
+
+        let sent = if outcome == DumpOutcome::Complete {
+            &content
         } else {
-            &hold[..3]
+            &content[..3]
         };
-        exec.stdout(sent).await;
-        if fate == Fate::Fails {
-            exec.stderr("mariadb-dump: Error 2013: Lost connection to server during query\nmariadb-dump did not finish\n").await;
+        exec.write_stdout(sent).await;
+        if outcome == DumpOutcome::Fails {
+            exec.write_stderr("mariadb-dump: Error 2013: Lost connection to server during query\nmariadb-dump did not finish\n").await;
             return exec.exit(1).await;
         }
-        let size = hold.len();
-        exec.stderr(format!(
+
+        let size = content.len();
+        exec.write_stderr(format!(
             "-- SET GLOBAL gtid_slave_pos='0-100-7';\n.\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
         ))
         .await;
-        if fate == Fate::Whole {
+        if outcome == DumpOutcome::Complete {
             assert_eq!(
-                exec.line().await.as_deref(),
+                exec.read_line().await.as_deref(),
                 Some("received"),
                 "the end could be lost"
             );
@@ -85,8 +93,15 @@ impl Shared {
         exec.exit(0).await;
     }
 
-    /// The last transaction of a server, which wrote it after `since`. A log that was purged has none.
-    pub(super) async fn errant(self, mut exec: Exec, cluster: &str, ordinal: u32, since: &str) {
+    /// Simulates the script that prints the errant transactions after `since`: the last one that
+    /// the same server wrote. A purged log has none.
+    pub(super) async fn print_errant_transactions(
+        self,
+        mut exec: FakeExec,
+        cluster: &str,
+        ordinal: u32,
+        since: &str,
+    ) {
         let state = self
             .lock()
             .cluster(cluster)
@@ -96,17 +111,20 @@ impl Shared {
         let writer = |gtid: &str| gtid.rsplit_once('-').unwrap().0.to_owned();
         let last = state.split(',').find(|gtid| writer(gtid) == writer(since));
         let last = last.expect("a transaction of that server");
+
         let is_purged =
-            std::mem::take(&mut self.lock().cluster(cluster).databases.fate) == Fate::Fails;
+            std::mem::take(&mut self.lock().cluster(cluster).databases.next_dump_outcome)
+                == DumpOutcome::Fails;
         let text = if is_purged {
             "DELIMITER ;\n".to_owned()
         } else {
             format!("#260102  3:59:01 server id 1  end_log_pos 99 \tGTID {last} trans\n")
         };
-        exec.stdout(&text).await;
-        exec.stderr(format!("kubectl-mariadb: sent {}\n", text.len()))
+
+        exec.write_stdout(&text).await;
+        exec.write_stderr(format!("kubectl-mariadb: sent {}\n", text.len()))
             .await;
-        exec.line().await;
+        exec.read_line().await;
         exec.exit(0).await;
     }
 }

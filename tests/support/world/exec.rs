@@ -3,92 +3,109 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::super::server::Answer;
-use super::super::streams::Exec;
-use super::{Asked, ExecState, Member, Pod, Shared, World, client, sample};
+use super::super::server::FakeResponse;
+use super::super::streams::FakeExec;
+use super::{ApiCall, ExecBehavior, PodState, SharedWorld, SimMember, World, client, sample};
 
-impl Shared {
-    pub(super) fn exec(&self, world: &World, asked: &Asked) -> Answer {
-        let pod = asked.name.clone().unwrap_or_default();
-        let place = world
+impl SharedWorld {
+    pub(super) fn handle_exec(&self, world: &World, api_call: &ApiCall) -> FakeResponse {
+        let pod = api_call.name.clone().unwrap_or_default();
+        let target = world
             .clusters
             .iter()
-            .filter(|cluster| Some(&cluster.namespace) == asked.namespace.as_ref())
+            .filter(|cluster| Some(&cluster.namespace) == api_call.namespace.as_ref())
             .find_map(|cluster| {
                 let ordinal = cluster
                     .members
                     .keys()
-                    .find(|ordinal| cluster.pod(**ordinal) == pod)?;
+                    .find(|ordinal| cluster.pod_name(**ordinal) == pod)?;
                 Some((cluster.name.clone(), *ordinal, &cluster.members[ordinal]))
             });
-        match place {
+
+        match target {
             Some((
                 _,
                 _,
-                Member {
-                    pod: Pod::Absent, ..
+                SimMember {
+                    pod: PodState::Absent,
+                    ..
                 },
             ))
-            | None => Answer::error(404, format!("pods \"{pod}\" not found")),
+            | None => FakeResponse::error(404, format!("pods \"{pod}\" not found")),
             Some((_, _, member))
-                if !matches!(member.pod, Pod::Running { .. })
-                    || member.exec == ExecState::Missing =>
+                if !matches!(member.pod, PodState::Running { .. })
+                    || member.exec == ExecBehavior::ContainerMissing =>
             {
-                Answer::exec(|exec| {
+                FakeResponse::exec(|exec| {
                     exec.fail("unable to upgrade connection: container not found (\"mariadb\")")
                 })
             }
             Some((cluster, ordinal, member)) => {
-                let (world, state) = (self.clone(), member.exec);
-                Answer::exec(move |exec| world.run(exec, cluster, ordinal, state))
+                let world = self.clone();
+                let state = member.exec;
+                FakeResponse::exec(move |exec| world.run_script(exec, cluster, ordinal, state))
             }
         }
     }
 
-    /// Behaves as the loader and the script it was given.
-    pub(super) async fn run(self, mut exec: Exec, cluster: String, ordinal: u32, state: ExecState) {
+    /// Simulates the loader and the script that it is given.
+    pub(super) async fn run_script(
+        self,
+        mut exec: FakeExec,
+        cluster: String,
+        ordinal: u32,
+        state: ExecBehavior,
+    ) {
         let mut script = Vec::new();
-        while let Some(line) = exec.line().await {
+        while let Some(line) = exec.read_line().await {
             if line == "--go" {
                 break;
             }
             script.push(line);
         }
-        let given = script
+
+        let password_given = script
             .iter()
             .find_map(|line| line.strip_prefix("given='")?.strip_suffix('\''))
             .unwrap_or_default();
         let sample = || {
-            self.0.samples.fetch_add(1, Ordering::SeqCst);
-            sample::of(self.peek().cluster(&cluster), ordinal, given)
+            self.0.sample_count.fetch_add(1, Ordering::SeqCst);
+            sample::sample_pod(
+                self.lock_quietly().cluster(&cluster),
+                ordinal,
+                password_given,
+            )
         };
+
         match state {
-            ExecState::Answers | ExecState::Missing => {}
-            ExecState::Hangs => return exec.silence().await,
-            ExecState::Late(delay) => tokio::time::sleep(delay).await,
-            ExecState::Breaks | ExecState::EndsWithoutStatus => {
-                let whole = sample();
-                exec.stdout(&whole[..whole.len() / 2]).await;
+            ExecBehavior::Responds | ExecBehavior::ContainerMissing => {}
+            ExecBehavior::Hangs => return exec.hang().await,
+            ExecBehavior::Delayed(delay) => tokio::time::sleep(delay).await,
+            ExecBehavior::ResetsMidway | ExecBehavior::EndsWithoutStatus => {
+                let output = sample();
+                exec.write_stdout(&output[..output.len() / 2]).await;
                 tokio::time::sleep(Duration::from_millis(20)).await;
-                return if state == ExecState::Breaks {
+                return if state == ExecBehavior::ResetsMidway {
                     exec.reset();
                 } else {
                     exec.close().await;
                 };
             }
         }
-        // Nearly every exec is one, so it comes before all searches through the script.
+
+        // Nearly every exec is a sample, so this comes before all searches through the script.
         if script.last().is_some_and(|line| line == "sample") {
             let text = sample();
-            exec.stdout(text).await;
+            exec.write_stdout(text).await;
             return exec.exit(0).await;
         }
+
         if script.last().is_some_and(|line| line == "find_zstd") {
             let found = "kubectl-mariadb: zstd /usr/bin/zstd\nkubectl-mariadb: done\n";
-            exec.stdout(found).await;
+            exec.write_stdout(found).await;
             return exec.exit(0).await;
         }
-        if super::relay::is_probe(&script) {
+        if super::relay::is_probe_script(&script) {
             return self.answer_probe(exec).await;
         }
         if script.last().is_some_and(|line| line == "accounts") {
@@ -98,7 +115,7 @@ impl Shared {
             .last()
             .is_some_and(|line| line.starts_with("sync -f"))
         {
-            exec.stdout("kubectl-mariadb: done\n").await;
+            exec.write_stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
         if script.last().is_some_and(|line| line == "list_logs") {
@@ -111,35 +128,39 @@ impl Shared {
             .last()
             .is_some_and(|line| line.starts_with("dump ") || line == "copy")
         {
-            return self.dump(exec, cluster, script).await;
+            return self.run_dump_script(exec, cluster, script).await;
         }
         if let Some(since) = script.last().and_then(|line| line.strip_prefix("errant ")) {
-            return self.errant(exec, &cluster, ordinal, since).await;
+            return self
+                .print_errant_transactions(exec, &cluster, ordinal, since)
+                .await;
         }
         if script.last().is_some_and(|line| line == "load_statements") {
-            return self.load(exec, cluster).await;
+            return self.run_load_script(exec, cluster).await;
         }
         if script
             .last()
             .is_some_and(|line| line.starts_with("try_source "))
         {
-            return self.try_source(exec, cluster, ordinal, &script).await;
+            return self.try_source_login(exec, cluster, ordinal, &script).await;
         }
-        if client::is_started_by(&script) {
-            return client::run(self, exec, cluster, ordinal, script).await;
+        if client::is_client_script(&script) {
+            return client::run_client(self, exec, cluster, ordinal, script).await;
         }
         if script.last().is_some_and(|line| line == "follows") {
-            return self.tell_source(exec, cluster, ordinal, &script).await;
+            return self
+                .print_master_info(exec, cluster, ordinal, &script)
+                .await;
         }
         if script.last().is_some_and(|line| line == "keep") {
-            return self.keep_source(exec, cluster, ordinal).await;
+            return self.save_master_info(exec, cluster, ordinal).await;
         }
         if script.iter().any(|line| line.contains("mariadb-backup")) {
-            return self.donate(exec, cluster, ordinal, script).await;
+            return self.send_copy(exec, cluster, ordinal, script).await;
         }
         if script.iter().any(|line| line.contains("mariadb-upgrade")) {
-            self.lock().cluster(&cluster).convert_tables(ordinal);
-            exec.stdout("kubectl-mariadb: done\n").await;
+            self.lock().cluster(&cluster).upgrade_system_tables(ordinal);
+            exec.write_stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
         if script.iter().any(|line| line.contains("safe_to_bootstrap"))
@@ -149,34 +170,36 @@ impl Shared {
                 .cluster(&cluster)
                 .as_galera()
                 .mark_unsafe(ordinal);
-            exec.stdout("kubectl-mariadb: done\n").await;
+            exec.write_stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
         if script.last().is_some_and(|line| line == "sst_account") {
-            let rejects = self.peek().cluster(&cluster).rejects_sst_account;
+            let rejects = self.lock_quietly().cluster(&cluster).rejects_sst_account;
             let error = "ERROR 1045 (28000): Access denied for user 'sst'@'localhost' (using password: YES)\n";
-            exec.stdout(format!(
+            exec.write_stdout(format!(
                 "{}kubectl-mariadb: done\n",
                 if rejects { error } else { "" }
             ))
             .await;
             return exec.exit(0).await;
         }
-        let (mut changed, cuts) = (self.changes(), self.peek().cuts);
+
+        let mut changed = self.subscribe_to_changes();
+        let disconnect_count = self.lock_quietly().disconnect_count;
         loop {
             tokio::select! {
-                line = exec.line() => {
-                    let state = self.peek().clusters.iter().find(|one| one.name == cluster).map(|one| one.members[&ordinal].exec);
+                line = exec.read_line() => {
+                    let state = self.lock_quietly().clusters.iter().find(|candidate| candidate.name == cluster).map(|candidate| candidate.members[&ordinal].exec);
                     match state.filter(|_| line.is_some()) {
                         None => return exec.exit(0).await,
-                        Some(ExecState::Hangs) => return exec.silence().await,
+                        Some(ExecBehavior::Hangs) => return exec.hang().await,
                         Some(_) => {}
                     }
                     let text = sample();
-                    exec.stdout(text).await;
+                    exec.write_stdout(text).await;
                 }
                 _ = changed.changed() => {
-                    if self.peek().cuts != cuts {
+                    if self.lock_quietly().disconnect_count != disconnect_count {
                         return exec.reset();
                     }
                 }

@@ -1,69 +1,71 @@
-//! Galera as far as views, quorum and positions go: which members reach each other, which sets of members are Primary, the status
-//! of each server. State changes take no time; a moment in between is set by hand ([`Galera::force`]).
+//! A model of Galera's views, quorum and positions: which members reach each other, which sets of
+//! members are Primary, and the status of each server. State changes take no time; a transient
+//! state is set with [`SimGalera::override_status`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
 /// One Galera cluster. Members are StatefulSet ordinals.
-pub struct Galera {
+pub struct SimGalera {
     pub cluster_name: String,
-    members: BTreeMap<u32, Node>,
-    /// Starts of servers so far.
+    members: BTreeMap<u32, GaleraNode>,
+    /// The number of server starts so far.
     incarnations: u32,
-    /// Members without a quorum form the component again when all of the last one are back.
-    pub reunites: bool,
-    /// Rows that were acknowledged so far. Each has its number as its key.
-    acknowledged: u64,
-    /// Members of the saved views that are no pods of the StatefulSet.
+    /// Whether members without a quorum form the primary component again once all members of the
+    /// last one are back.
+    pub recovers_primary_component: bool,
+    /// The number of rows acknowledged so far. Each row has its number as its key.
+    acknowledged_rows: u64,
+    /// Members of the saved views that are not pods of the StatefulSet.
     outside_members: Vec<Uuid>,
 }
 
 /// One member, running or not.
 #[derive(Clone)]
-struct Node {
-    running: bool,
-    /// Members of one side reach each other.
-    side: u32,
-    /// Identity in the group, new at each start.
-    gcomm: Uuid,
+struct GaleraNode {
+    is_running: bool,
+    /// The side of a network partition. Members on the same side reach each other.
+    partition_side: u32,
+    /// The member's UUID in the group, which is new at each start.
+    gcomm_uuid: Uuid,
     history: Uuid,
     seqno: u64,
-    view: View,
+    view: GaleraView,
     /// The last Primary view, as `mysql.wsrep_cluster_members` keeps it.
-    table: BTreeMap<u32, (Uuid, Uuid)>,
-    grastate: Grastate,
-    /// Present unless it stopped cleanly.
-    gvwstate: bool,
-    /// `gvwstate.dat` names it alone: an ordinary start forms the primary component.
+    last_primary_view: BTreeMap<u32, (Uuid, Uuid)>,
+    grastate: SimGrastate,
+    /// Whether `gvwstate.dat` exists. A clean stop removes it.
+    has_gvwstate: bool,
+    /// `gvwstate.dat` lists only this member, so an ordinary start forms a primary component.
     forms_alone: bool,
-    /// Its data is marked as not to be trusted, whatever its server writes.
-    marked: bool,
-    /// Its server has started without a position and waits for an SST.
-    empty: bool,
-    /// SSTs that it got.
-    copies: u32,
+    /// The data is marked as invalid, whatever the server writes.
+    is_invalidated: bool,
+    /// The server has started without a position and waits for an SST.
+    needs_sst: bool,
+    /// The number of SSTs that the member has received.
+    sst_count: u32,
     /// The keys of the rows on its volume.
     rows: BTreeSet<u64>,
-    forced: BTreeMap<String, String>,
+    status_overrides: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Default)]
-struct View {
-    primary: bool,
+struct GaleraView {
+    is_primary: bool,
     conf_id: u64,
     members: BTreeSet<u32>,
 }
 
 #[derive(Clone)]
-struct Grastate {
+struct SimGrastate {
     history: Uuid,
     seqno: Option<u64>,
-    safe: bool,
+    is_safe_to_bootstrap: bool,
 }
 
 /// A made-up UUID that shows its purpose.
-fn made_up(kind: u32, number: u32) -> Uuid {
+fn fake_uuid(kind: u32, number: u32) -> Uuid {
     Uuid::from_fields(
         kind,
         0xe4f6,
@@ -81,235 +83,243 @@ fn made_up(kind: u32, number: u32) -> Uuid {
     )
 }
 
-impl Galera {
-    /// All members running, in one Primary component at seqno 10.
+impl SimGalera {
+    /// A cluster whose members all run in one Primary component at seqno 10.
     pub fn healthy(cluster_name: &str, ordinals: impl IntoIterator<Item = u32>) -> Self {
-        let history = made_up(0x2ec8_12f1, 1);
+        let history = fake_uuid(0x2ec8_12f1, 1);
         let mut galera = Self {
             cluster_name: cluster_name.to_owned(),
             members: BTreeMap::new(),
             incarnations: 0,
-            reunites: false,
-            acknowledged: 0,
+            recovers_primary_component: false,
+            acknowledged_rows: 0,
             outside_members: Vec::new(),
         };
+
         let all: BTreeSet<u32> = ordinals.into_iter().collect();
         for ordinal in &all {
-            let gcomm = galera.next_gcomm();
+            let gcomm_uuid = galera.next_gcomm_uuid();
             galera.members.insert(
                 *ordinal,
-                Node {
-                    running: true,
-                    side: 0,
-                    gcomm,
+                GaleraNode {
+                    is_running: true,
+                    partition_side: 0,
+                    gcomm_uuid,
                     history,
                     seqno: 9,
-                    view: View::default(),
-                    table: BTreeMap::new(),
-                    grastate: Grastate {
+                    view: GaleraView::default(),
+                    last_primary_view: BTreeMap::new(),
+                    grastate: SimGrastate {
                         history,
                         seqno: None,
-                        safe: false,
+                        is_safe_to_bootstrap: false,
                     },
-                    gvwstate: true,
+                    has_gvwstate: true,
                     forms_alone: false,
-                    marked: false,
-                    empty: false,
-                    copies: 0,
+                    is_invalidated: false,
+                    needs_sst: false,
+                    sst_count: 0,
                     rows: BTreeSet::new(),
-                    forced: BTreeMap::new(),
+                    status_overrides: BTreeMap::new(),
                 },
             );
         }
+
         let conf_id = all.len() as u64;
-        galera.install(&all, conf_id);
+        galera.install_primary_view(&all, conf_id);
         galera
     }
 
-    fn next_gcomm(&mut self) -> Uuid {
+    fn next_gcomm_uuid(&mut self) -> Uuid {
         self.incarnations += 1;
-        made_up(0x9c00_0000 + self.incarnations, self.incarnations)
+        fake_uuid(0x9c00_0000 + self.incarnations, self.incarnations)
     }
 
-    /// A member on an empty volume, not started yet.
-    pub fn add(&mut self, ordinal: u32) {
-        let (gcomm, history) = (self.next_gcomm(), Uuid::nil());
-        let node = Node {
-            running: false,
-            side: 0,
-            gcomm,
+    /// Adds a member on an empty volume, without starting it.
+    pub fn add_member(&mut self, ordinal: u32) {
+        let gcomm_uuid = self.next_gcomm_uuid();
+        let history = Uuid::nil();
+        let node = GaleraNode {
+            is_running: false,
+            partition_side: 0,
+            gcomm_uuid,
             history,
             seqno: 0,
-            view: View::default(),
-            table: BTreeMap::new(),
-            grastate: Grastate {
+            view: GaleraView::default(),
+            last_primary_view: BTreeMap::new(),
+            grastate: SimGrastate {
                 history,
                 seqno: None,
-                safe: false,
+                is_safe_to_bootstrap: false,
             },
-            gvwstate: false,
+            has_gvwstate: false,
             forms_alone: false,
-            marked: true,
-            empty: false,
-            copies: 0,
+            is_invalidated: true,
+            needs_sst: false,
+            sst_count: 0,
             rows: BTreeSet::new(),
-            forced: BTreeMap::new(),
+            status_overrides: BTreeMap::new(),
         };
         self.members.insert(ordinal, node);
     }
 
     /// Adds a member to every `gvwstate.dat`. It has no vote in this model.
     pub fn add_outside_member(&mut self) {
-        let gcomm = self.next_gcomm();
+        let gcomm = self.next_gcomm_uuid();
         self.outside_members.push(gcomm);
     }
 
-    fn node(&mut self, ordinal: u32) -> &mut Node {
+    fn node(&mut self, ordinal: u32) -> &mut GaleraNode {
         self.members
             .get_mut(&ordinal)
             .expect("a member of this cluster")
     }
 
-    pub fn runs(&self, ordinal: u32) -> bool {
-        self.members[&ordinal].running
+    pub fn is_running(&self, ordinal: u32) -> bool {
+        self.members[&ordinal].is_running
     }
 
-    /// Whether it accepts statements.
-    pub fn serves(&self, ordinal: u32) -> bool {
-        self.members[&ordinal].running && self.members[&ordinal].view.primary
+    /// Whether the member accepts statements.
+    pub fn is_serving(&self, ordinal: u32) -> bool {
+        self.members[&ordinal].is_running && self.members[&ordinal].view.is_primary
     }
 
-    /// `kill -9` of all these at one moment; the others notice.
+    /// Kills these members at the same time, like `kill -9`; the others notice.
     pub fn kill(&mut self, ordinals: &[u32]) {
         for ordinal in ordinals {
-            self.node(*ordinal).running = false;
+            self.node(*ordinal).is_running = false;
         }
-        self.reform(&BTreeSet::new());
+        self.update_views(&BTreeSet::new());
     }
 
-    /// A clean stop: the position is saved, and the last one to leave is safe to start first.
+    /// Stops a member cleanly: its position is saved, and the last one to leave is safe to
+    /// bootstrap.
     pub fn stop(&mut self, ordinal: u32) {
         let node = self.node(ordinal);
-        let last = node.view.primary && node.view.members.len() == 1;
-        node.grastate = Grastate {
+        let is_last = node.view.is_primary && node.view.members.len() == 1;
+        node.grastate = SimGrastate {
             history: node.history,
             seqno: Some(node.seqno),
-            safe: last,
+            is_safe_to_bootstrap: is_last,
         };
-        node.gvwstate = false;
-        node.running = false;
-        self.reform(&BTreeSet::from([ordinal]));
+        node.has_gvwstate = false;
+        node.is_running = false;
+        self.update_views(&BTreeSet::from([ordinal]));
     }
 
-    /// A saved view that names this member alone.
-    pub fn form_alone(&mut self, ordinal: u32) {
+    /// Writes a saved view that lists only this member.
+    pub fn write_solo_gvwstate(&mut self, ordinal: u32) {
         let node = self.node(ordinal);
-        assert!(!node.running, "nothing is written beside a server");
+        assert!(!node.is_running, "nothing is written beside a server");
         node.forms_alone = true;
     }
 
     /// Starts a member: it joins the Primary component it reaches, or stays outside of any.
     pub fn start(&mut self, ordinal: u32) {
-        let gcomm = self.next_gcomm();
+        let gcomm = self.next_gcomm_uuid();
         if std::mem::take(&mut self.node(ordinal).forms_alone) {
             self.mark_safe(ordinal);
             return self.bootstrap(ordinal, true);
         }
+
         let node = self.node(ordinal);
-        node.running = true;
-        node.gcomm = gcomm;
-        if std::mem::take(&mut node.marked) {
-            (node.history, node.empty) = (Uuid::nil(), true);
+        node.is_running = true;
+        node.gcomm_uuid = gcomm;
+        if std::mem::take(&mut node.is_invalidated) {
+            (node.history, node.needs_sst) = (Uuid::nil(), true);
         }
-        // A server that left its group for good finds the others again when it starts.
-        if node.side >= 1000 {
-            node.side = 0;
+        // A server that left its group permanently finds the others again when it starts.
+        if node.partition_side >= 1000 {
+            node.partition_side = 0;
         }
-        node.view = View {
-            primary: false,
+
+        node.view = GaleraView {
+            is_primary: false,
             conf_id: 0,
             members: BTreeSet::from([ordinal]),
         };
-        node.grastate = Grastate {
+        node.grastate = SimGrastate {
             history: node.history,
             seqno: None,
-            safe: false,
+            is_safe_to_bootstrap: false,
         };
-        node.gvwstate = true;
-        self.reform(&BTreeSet::new());
+        node.has_gvwstate = true;
+        self.update_views(&BTreeSet::new());
     }
 
-    /// Starts a member with `--wsrep-new-cluster`: it is a Primary component alone, with the history it had. Galera refuses
-    /// where the last clean stop was not the last one of the group, and the position is lost with the attempt.
+    /// Starts a member with `--wsrep-new-cluster`, as a Primary component of one with its own
+    /// history. Galera refuses unless the member is safe to bootstrap, and the saved position is
+    /// lost with the attempt.
     pub fn bootstrap(&mut self, ordinal: u32, keeps_running: bool) {
-        let gcomm = self.next_gcomm();
+        let gcomm = self.next_gcomm_uuid();
         let node = self.node(ordinal);
-        let safe = node.grastate.safe;
-        node.grastate = Grastate {
+        let is_safe_to_bootstrap = node.grastate.is_safe_to_bootstrap;
+        node.grastate = SimGrastate {
             history: node.history,
             seqno: None,
-            safe: false,
+            is_safe_to_bootstrap: false,
         };
-        if !safe || !keeps_running {
+
+        if !is_safe_to_bootstrap || !keeps_running {
             return;
         }
-        (node.running, node.gcomm, node.gvwstate) = (true, gcomm, true);
-        self.install(&BTreeSet::from([ordinal]), 1);
+        (node.is_running, node.gcomm_uuid, node.has_gvwstate) = (true, gcomm, true);
+        self.install_primary_view(&BTreeSet::from([ordinal]), 1);
     }
 
-    /// A start script that marks its own data directory as safe.
+    /// Sets `safe_to_bootstrap: 1`, as some start scripts do.
     pub fn mark_safe(&mut self, ordinal: u32) {
-        self.node(ordinal).grastate.safe = true;
+        self.node(ordinal).grastate.is_safe_to_bootstrap = true;
     }
 
-    /// Removes that mark.
+    /// Sets `safe_to_bootstrap: 0`.
     pub fn mark_unsafe(&mut self, ordinal: u32) {
-        self.node(ordinal).grastate.safe = false;
+        self.node(ordinal).grastate.is_safe_to_bootstrap = false;
     }
 
     /// The sets of members that are Primary now.
-    pub fn primaries(&self) -> BTreeSet<BTreeSet<u32>> {
+    pub fn primary_components(&self) -> BTreeSet<BTreeSet<u32>> {
         self.members
             .values()
-            .filter(|node| node.running && node.view.primary)
+            .filter(|node| node.is_running && node.view.is_primary)
             .map(|node| node.view.members.clone())
             .collect()
     }
 
     /// Partitions the network between these groups; a member that is in none stays where it is.
-    pub fn cut(&mut self, groups: &[&[u32]]) {
+    pub fn partition_network(&mut self, groups: &[&[u32]]) {
         for (side, group) in groups.iter().enumerate() {
             for ordinal in *group {
-                self.node(*ordinal).side = side as u32;
+                self.node(*ordinal).partition_side = side as u32;
             }
         }
-        self.reform(&BTreeSet::new());
+        self.update_views(&BTreeSet::new());
     }
 
     /// Ends the network partition. Two Primary components never become one by themselves.
-    pub fn heal(&mut self) {
+    pub fn heal_network(&mut self) {
         for node in self.members.values_mut() {
-            node.side = 0;
+            node.partition_side = 0;
         }
-        self.reform(&BTreeSet::new());
+        self.update_views(&BTreeSet::new());
     }
 
     /// `pc.bootstrap=YES` on one member: its component becomes Primary.
     pub fn pc_bootstrap(&mut self, ordinal: u32) {
         let view = self.members[&ordinal].view.clone();
         let conf_id = self.highest_conf_id(&view.members) + 1;
-        self.install(&view.members, conf_id);
+        self.install_primary_view(&view.members, conf_id);
     }
 
-    /// Transactions on one member, replicated to its component.
+    /// Commits transactions on one member and replicates them to its component.
     pub fn write(&mut self, ordinal: u32, transactions: u64) {
         let view = self.members[&ordinal].view.clone();
         assert!(
-            view.primary,
+            view.is_primary,
             "a member outside of a Primary component takes no writes"
         );
-        let rows = self.acknowledged..self.acknowledged + transactions;
-        self.acknowledged = rows.end;
+        let rows = self.acknowledged_rows..self.acknowledged_rows + transactions;
+        self.acknowledged_rows = rows.end;
         for member in view.members {
             self.node(member).seqno += transactions;
             self.node(member).rows.extend(rows.clone());
@@ -321,17 +331,18 @@ impl Galera {
         &self.members[&ordinal].rows
     }
 
-    /// Sets a status variable of one member, for moments that do not come from events.
-    pub fn force(&mut self, ordinal: u32, variable: &str, value: &str) {
+    /// Overrides a status variable of one member, for states that the model's events do not
+    /// produce.
+    pub fn override_status(&mut self, ordinal: u32, variable: &str, value: &str) {
         self.node(ordinal)
-            .forced
+            .status_overrides
             .insert(variable.to_owned(), value.to_owned());
     }
 
-    /// A running server that left its group for good.
+    /// Makes a running server leave its group permanently.
     pub fn disconnect(&mut self, ordinal: u32) {
-        self.node(ordinal).side = 1000 + ordinal;
-        self.reform(&BTreeSet::from([ordinal]));
+        self.node(ordinal).partition_side = 1000 + ordinal;
+        self.update_views(&BTreeSet::from([ordinal]));
         for (variable, value) in [
             ("wsrep_cluster_status", "Disconnected"),
             ("wsrep_connected", "OFF"),
@@ -340,78 +351,87 @@ impl Galera {
             ("wsrep_gcomm_uuid", ""),
             ("wsrep_evs_state", ""),
         ] {
-            self.force(ordinal, variable, value);
+            self.override_status(ordinal, variable, value);
         }
     }
 
-    /// All lost their positions and formed a group without a history.
+    /// Makes all members lose their positions and form a group without a history.
     pub fn lose_history(&mut self) {
         let all: BTreeSet<u32> = self.members.keys().copied().collect();
         for node in self.members.values_mut() {
             node.history = Uuid::nil();
             node.seqno = 0;
         }
-        self.install(&all, 0);
+        self.install_primary_view(&all, 0);
     }
 
-    /// New views after a change. Members in `leaving` shut down gracefully, so they do not count.
-    fn reform(&mut self, leaving: &BTreeSet<u32>) {
-        let sides: BTreeSet<u32> = self.members.values().map(|node| node.side).collect();
+    /// Installs new views after a change. Members in `leaving` shut down gracefully, so they do not
+    /// count for the quorum.
+    fn update_views(&mut self, leaving: &BTreeSet<u32>) {
+        let sides: BTreeSet<u32> = self
+            .members
+            .values()
+            .map(|node| node.partition_side)
+            .collect();
         for side in sides {
-            let here: BTreeSet<u32> = self
+            let reachable: BTreeSet<u32> = self
                 .members
                 .iter()
-                .filter(|(_, node)| node.running && node.side == side)
+                .filter(|(_, node)| node.is_running && node.partition_side == side)
                 .map(|(ordinal, _)| *ordinal)
                 .collect();
-            self.reform_side(&here, leaving);
+            self.update_side_view(&reachable, leaving);
         }
     }
 
-    fn reform_side(&mut self, here: &BTreeSet<u32>, leaving: &BTreeSet<u32>) {
-        let former: BTreeSet<BTreeSet<u32>> = here
+    fn update_side_view(&mut self, reachable: &BTreeSet<u32>, leaving: &BTreeSet<u32>) {
+        let former: BTreeSet<BTreeSet<u32>> = reachable
             .iter()
             .map(|ordinal| &self.members[ordinal].view)
-            .filter(|view| view.primary)
+            .filter(|view| view.is_primary)
             .map(|view| view.members.clone())
             .collect();
-        let mut alive = former.iter().filter(|members| {
+        let mut with_quorum = former.iter().filter(|members| {
             let counted: BTreeSet<u32> = members.difference(leaving).copied().collect();
-            2 * counted.intersection(here).count() > counted.len()
+            2 * counted.intersection(reachable).count() > counted.len()
         });
-        match (alive.next(), alive.next()) {
+
+        match (with_quorum.next(), with_quorum.next()) {
             // Two Primary components that meet stay apart.
             (Some(_), Some(_)) => {}
             (Some(survivors), None) => {
-                let same = survivors == here;
-                let (survivors, here) = (survivors.clone(), here.clone());
-                if !same {
-                    self.transfer(&survivors, &here);
-                    let conf_id = self.highest_conf_id(&here) + 1;
-                    self.install(&here, conf_id);
+                let is_unchanged = survivors == reachable;
+                let survivors = survivors.clone();
+                let reachable = reachable.clone();
+                if !is_unchanged {
+                    self.transfer_state(&survivors, &reachable);
+                    let conf_id = self.highest_conf_id(&reachable) + 1;
+                    self.install_primary_view(&reachable, conf_id);
                 }
             }
-            (None, _) if self.reunites && self.are_all(here) => {
-                let conf_id = self.highest_conf_id(here) + 1;
-                self.install(here, conf_id);
+            (None, _)
+                if self.recovers_primary_component && self.has_complete_last_view(reachable) =>
+            {
+                let conf_id = self.highest_conf_id(reachable) + 1;
+                self.install_primary_view(reachable, conf_id);
             }
             (None, _) => {
-                for ordinal in here {
+                for ordinal in reachable {
                     let view = &mut self.node(*ordinal).view;
-                    view.primary = false;
-                    view.members = here.clone();
+                    view.is_primary = false;
+                    view.members = reachable.clone();
                 }
             }
         }
     }
 
-    /// Whether all of the last Primary view of one of them are here.
-    fn are_all(&self, here: &BTreeSet<u32>) -> bool {
-        here.iter().any(|ordinal| {
+    /// Whether `reachable` holds all members of the last Primary view of one of them.
+    fn has_complete_last_view(&self, reachable: &BTreeSet<u32>) -> bool {
+        reachable.iter().any(|ordinal| {
             self.members[ordinal]
-                .table
+                .last_primary_view
                 .keys()
-                .all(|member| here.contains(member))
+                .all(|member| reachable.contains(member))
         })
     }
 
@@ -423,15 +443,16 @@ impl Galera {
             .unwrap_or(0)
     }
 
-    /// Joiners get the state of the members that were there, and lose their forced values.
-    fn transfer(&mut self, survivors: &BTreeSet<u32>, here: &BTreeSet<u32>) {
+    /// Gives the joiners the state of the surviving members, and clears their status overrides.
+    fn transfer_state(&mut self, survivors: &BTreeSet<u32>, reachable: &BTreeSet<u32>) {
         let donor = survivors
             .iter()
-            .find(|ordinal| here.contains(ordinal))
+            .find(|ordinal| reachable.contains(ordinal))
             .expect("a majority is here");
-        let (history, seqno) = (self.members[donor].history, self.members[donor].seqno);
+        let history = self.members[donor].history;
+        let seqno = self.members[donor].seqno;
         let rows = self.members[donor].rows.clone();
-        for newcomer in here.difference(survivors) {
+        for newcomer in reachable.difference(survivors) {
             let node = self.node(*newcomer);
             // An SST replaces the data. IST only adds to it, whatever the member has of its own.
             if node.history != history || node.seqno > seqno {
@@ -439,40 +460,45 @@ impl Galera {
             }
             node.rows.extend(&rows);
             (node.history, node.seqno) = (history, seqno);
-            node.forced.clear();
-            if std::mem::take(&mut node.empty) {
-                node.copies += 1;
+            node.status_overrides.clear();
+            if std::mem::take(&mut node.needs_sst) {
+                node.sst_count += 1;
                 node.grastate.history = history;
             }
         }
     }
 
-    /// A Primary view, which takes a number of its own in the history.
-    fn install(&mut self, members: &BTreeSet<u32>, conf_id: u64) {
+    /// Installs a Primary view, which uses up one seqno of the history.
+    fn install_primary_view(&mut self, members: &BTreeSet<u32>, conf_id: u64) {
         let table: BTreeMap<u32, (Uuid, Uuid)> = members
             .iter()
             .map(|ordinal| {
                 (
                     *ordinal,
-                    (self.members[ordinal].gcomm, self.members[ordinal].history),
+                    (
+                        self.members[ordinal].gcomm_uuid,
+                        self.members[ordinal].history,
+                    ),
                 )
             })
             .collect();
+
         for ordinal in members {
             let node = self.node(*ordinal);
-            node.view = View {
-                primary: true,
+            node.view = GaleraView {
+                is_primary: true,
                 conf_id,
                 members: members.clone(),
             };
             node.seqno += u64::from(!node.history.is_nil());
-            // Written while it runs: the only member of the cluster may start it again, however it ends.
-            node.grastate.safe = members.len() == 1;
-            node.table.clone_from(&table);
+            // Galera writes this while it runs: the only member of a cluster may bootstrap it
+            // again, however it ends.
+            node.grastate.is_safe_to_bootstrap = members.len() == 1;
+            node.last_primary_view.clone_from(&table);
         }
     }
 
-    /// `SHOW GLOBAL STATUS LIKE 'wsrep%'`, on the base of a recorded healthy member.
+    /// The result of `SHOW GLOBAL STATUS LIKE 'wsrep%'`, based on a recording of a healthy member.
     pub fn status(
         &self,
         ordinal: u32,
@@ -484,10 +510,11 @@ impl Galera {
             .filter_map(|line| line.split_once('\t'))
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
+
         let node = &self.members[&ordinal];
         let view = &node.view;
-        let primary = |yes: &str, no: &str| {
-            if view.primary {
+        let by_view = |yes: &str, no: &str| {
+            if view.is_primary {
                 yes.to_owned()
             } else {
                 no.to_owned()
@@ -500,21 +527,22 @@ impl Galera {
         } else {
             history.clone()
         };
-        let new = [
-            ("wsrep_cluster_status", primary("Primary", "non-Primary")),
-            ("wsrep_local_state", primary("4", "0")),
+
+        let modelled = [
+            ("wsrep_cluster_status", by_view("Primary", "non-Primary")),
+            ("wsrep_local_state", by_view("4", "0")),
             (
                 "wsrep_local_state_comment",
-                primary("Synced", "Initialized"),
+                by_view("Synced", "Initialized"),
             ),
-            ("wsrep_ready", primary("ON", "OFF")),
+            ("wsrep_ready", by_view("ON", "OFF")),
             (
                 "wsrep_cluster_conf_id",
-                primary(&view.conf_id.to_string(), &u64::MAX.to_string()),
+                by_view(&view.conf_id.to_string(), &u64::MAX.to_string()),
             ),
             (
                 "wsrep_cluster_weight",
-                primary(&view.members.len().to_string(), "0"),
+                by_view(&view.members.len().to_string(), "0"),
             ),
             ("wsrep_cluster_size", view.members.len().to_string()),
             ("wsrep_incoming_addresses", addresses.join(",")),
@@ -522,119 +550,123 @@ impl Galera {
             ("wsrep_local_state_uuid", local_history),
             ("wsrep_last_committed", node.seqno.to_string()),
             ("wsrep_local_cached_downto", "1".to_owned()),
-            ("wsrep_gcomm_uuid", node.gcomm.to_string()),
+            ("wsrep_gcomm_uuid", node.gcomm_uuid.to_string()),
         ];
+
         status.extend(
-            new.into_iter()
+            modelled
+                .into_iter()
                 .map(|(name, value)| (name.to_owned(), value)),
         );
-        status.extend(node.forced.clone());
+        status.extend(node.status_overrides.clone());
         status
     }
 
-    /// Rows of `mysql.wsrep_cluster_members`: member, its uuid, the cluster's.
-    pub fn table(&self, ordinal: u32) -> Vec<(u32, Uuid, Uuid)> {
+    /// The rows of `mysql.wsrep_cluster_members`: ordinal, node UUID and cluster UUID.
+    pub fn cluster_members_table(&self, ordinal: u32) -> Vec<(u32, Uuid, Uuid)> {
         self.members[&ordinal]
-            .table
+            .last_primary_view
             .iter()
             .map(|(member, (gcomm, history))| (*member, *gcomm, *history))
             .collect()
     }
 
     /// The result of position recovery.
-    pub fn position(&self, ordinal: u32) -> String {
+    pub fn recovered_position(&self, ordinal: u32) -> String {
         let node = &self.members[&ordinal];
         format!("{}:{}", node.history, node.seqno)
     }
 
-    /// Another history in one data directory.
-    pub fn put_foreign(&mut self, ordinal: u32, seqno: u64) {
-        let history = made_up(0x650a_de90, 2);
+    /// Gives one data directory the history of another cluster.
+    pub fn set_foreign_history(&mut self, ordinal: u32, seqno: u64) {
+        let history = fake_uuid(0x650a_de90, 2);
         let node = self.node(ordinal);
         (node.history, node.seqno) = (history, seqno);
-        node.grastate = Grastate {
+        node.grastate = SimGrastate {
             history,
             seqno: Some(seqno),
-            safe: false,
+            is_safe_to_bootstrap: false,
         };
-        node.gvwstate = false;
+        node.has_gvwstate = false;
     }
 
-    /// A member that has applied fewer transactions than the others when they all die.
-    pub fn behind(&mut self, ordinal: u32, by: u64) {
+    /// Lowers a member's seqno, as if it had applied fewer transactions than the others when they
+    /// all died.
+    pub fn fall_behind(&mut self, ordinal: u32, by: u64) {
         self.node(ordinal).seqno -= by;
     }
 
-    /// A helper pod marks the data, beside a server or not.
-    pub fn mark(&mut self, ordinal: u32) {
-        self.node(ordinal).marked = true;
+    /// Marks a member's data as invalid, as a helper pod does, whether or not its server runs.
+    pub fn invalidate_data(&mut self, ordinal: u32) {
+        self.node(ordinal).is_invalidated = true;
     }
 
-    /// A new volume in the place of the old one.
-    pub fn wipe(&mut self, ordinal: u32) {
+    /// Replaces a member's volume with an empty one.
+    pub fn wipe_volume(&mut self, ordinal: u32) {
         self.node(ordinal).rows.clear();
-        self.node(ordinal).marked = true;
+        self.node(ordinal).is_invalidated = true;
     }
 
-    /// SSTs that a member got.
-    pub fn copies(&self, ordinal: u32) -> u32 {
-        self.members[&ordinal].copies
+    /// The number of SSTs that a member has received.
+    pub fn sst_count(&self, ordinal: u32) -> u32 {
+        self.members[&ordinal].sst_count
     }
 
-    pub fn grastate(&self, ordinal: u32) -> String {
-        if self.members[&ordinal].marked {
+    pub fn grastate_file(&self, ordinal: u32) -> String {
+        if self.members[&ordinal].is_invalidated {
             let nil = Uuid::nil();
             return format!(
                 "# GALERA saved state\nversion: 2.1\nuuid:    {nil}\nseqno:   -1\nsafe_to_bootstrap: 0\n"
             );
         }
-        let Grastate {
+
+        let SimGrastate {
             history,
             seqno,
-            safe,
+            is_safe_to_bootstrap,
         } = &self.members[&ordinal].grastate;
         let seqno = seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
         format!(
             "# GALERA saved state\nversion: 2.1\nuuid:    {history}\nseqno:   {seqno}\nsafe_to_bootstrap: {}\n",
-            u8::from(*safe)
+            u8::from(*is_safe_to_bootstrap)
         )
     }
 
-    /// Replaces the file of a member that does not run.
-    pub fn put_grastate(&mut self, ordinal: u32, text: &str) {
-        let said = |key: &str| {
+    /// Replaces the `grastate.dat` of a member that is not running.
+    pub fn write_grastate(&mut self, ordinal: u32, text: &str) {
+        let field = |key: &str| {
             text.lines()
                 .find_map(|line| line.strip_prefix(key))
                 .expect("a line of that key")
                 .trim()
                 .to_owned()
         };
+
         let node = self.node(ordinal);
-        assert!(!node.running, "nothing is written beside a server");
-        let (history, safe) = (
-            said("uuid:").parse().expect("a UUID"),
-            said("safe_to_bootstrap:") == "1",
-        );
-        node.grastate = Grastate {
+        assert!(!node.is_running, "nothing is written beside a server");
+        let history = field("uuid:").parse().expect("a UUID");
+        let is_safe_to_bootstrap = field("safe_to_bootstrap:") == "1";
+        node.grastate = SimGrastate {
             history,
-            seqno: said("seqno:").parse().ok(),
-            safe,
+            seqno: field("seqno:").parse().ok(),
+            is_safe_to_bootstrap,
         };
     }
 
-    /// Other files replace those of a member.
-    pub fn replace(&mut self, ordinal: u32, grastate: &str) {
-        self.put_grastate(ordinal, grastate);
+    /// Replaces a member's data files with others that have this `grastate.dat`.
+    pub fn replace_datadir(&mut self, ordinal: u32, grastate: &str) {
+        self.write_grastate(ordinal, grastate);
         let node = self.node(ordinal);
-        (node.history, node.gvwstate, node.marked) =
+        (node.history, node.has_gvwstate, node.is_invalidated) =
             (node.grastate.history, false, node.grastate.history.is_nil());
     }
 
-    pub fn gvwstate(&self, ordinal: u32) -> Option<String> {
+    pub fn gvwstate_file(&self, ordinal: u32) -> Option<String> {
         let node = &self.members[&ordinal];
-        let (view, number) = (node.table.values().next()?.0, node.view.conf_id);
+        let view = node.last_primary_view.values().next()?.0;
+        let number = node.view.conf_id;
         let members: String = node
-            .table
+            .last_primary_view
             .values()
             .map(|(gcomm, _)| gcomm)
             .chain(&self.outside_members)
@@ -642,8 +674,8 @@ impl Galera {
             .collect();
         let text = format!(
             "my_uuid: {}\n#vwbeg\nview_id: 3 {view} {number}\nbootstrap: 0\n{members}#vwend\n",
-            node.gcomm
+            node.gcomm_uuid
         );
-        (node.gvwstate && !node.marked).then_some(text)
+        (node.has_gvwstate && !node.is_invalidated).then_some(text)
     }
 }

@@ -1,89 +1,89 @@
-//! Helper pods: Jobs that are created here, the one pod of each, and the responses of the API server to them.
+//! Helper pods: Jobs that are created here, the one pod of each, and the responses of the API
+//! server to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::super::server::{Answer, Request};
-use super::super::streams::Exec;
-use super::habits::cannot_start;
-use super::{Asked, Shared, World, sample, seeding};
+use super::super::server::{FakeResponse, Request};
+use super::super::streams::FakeExec;
+use super::habits::pod_start_failure;
+use super::{ApiCall, SharedWorld, World, sample, seeding};
 
-/// The Jobs of this world, and how it treats them.
+/// The helper Jobs of the model world, and the faults that affect them.
 #[derive(Default)]
-pub struct Helpers {
+pub struct HelperJobs {
     jobs: BTreeMap<String, Value>,
-    /// Every Job ever created, and every one deleted.
+    /// Every Job that was ever created.
     pub created: Vec<Value>,
     pub deleted: Vec<String>,
-    /// A quota refuses every pod, in these words.
-    pub quota: Option<&'static str>,
+    /// If set, a quota refuses every pod with this message.
+    pub quota_error: Option<&'static str>,
     /// Admission adds a container of this name.
-    pub injects: Option<&'static str>,
-    /// Pods stay where they are, for this reason.
-    pub unscheduled: Option<&'static str>,
+    pub injected_container: Option<&'static str>,
+    /// If set, pods stay unscheduled for this reason.
+    pub unschedulable_reason: Option<&'static str>,
     /// What `--wsrep-recover` prints instead of the position.
     pub recovery_log: Option<&'static str>,
-    /// What the log of a trial start has instead of the name of the option.
+    /// The log of a trial start, in place of the usual line that names the option.
     pub trial_log: Option<&'static str>,
-    /// Volumes of these ordinals give read errors, or cannot be written.
-    pub unreadable: BTreeSet<u32>,
-    pub unwritable: BTreeSet<u32>,
+    /// The ordinals whose volumes give read errors.
+    pub unreadable_volumes: BTreeSet<u32>,
+    /// The ordinals whose volumes cannot be written.
+    pub unwritable_volumes: BTreeSet<u32>,
     /// The response to a creation has no uid, as from a proxy.
-    pub nameless: bool,
-    /// What is created exists, and the response never comes.
-    pub silent: bool,
-    /// Images that no node can get.
-    pub unpullable: BTreeSet<String>,
+    pub omits_uid: bool,
+    /// Jobs are created, but the response never comes.
+    pub hangs_on_create: bool,
+    /// Images that no node can pull.
+    pub unpullable_images: BTreeSet<String>,
     /// Images without the Galera library.
-    pub without_galera: BTreeSet<String>,
+    pub images_without_galera: BTreeSet<String>,
     /// How often each Job was read.
-    asked: BTreeMap<String, u32>,
+    read_counts: BTreeMap<String, u32>,
     /// Deletions are accepted and have no effect.
-    pub undeletable: bool,
+    pub ignores_deletes: bool,
 }
 
-impl Helpers {
-    pub fn alive(&self) -> Vec<&str> {
+impl HelperJobs {
+    pub fn job_names(&self) -> Vec<&str> {
         self.jobs.keys().map(String::as_str).collect()
     }
 
-    /// Leaves the Job of an earlier run: one of ours that has ended, or is at work.
-    pub fn leave(&mut self, mut job: Value, ended: bool) {
+    /// Adds a Job that an earlier run left behind, either finished or still running.
+    pub fn add_leftover_job(&mut self, mut job: Value, has_ended: bool) {
         job["metadata"]["uid"] = json!("uid-of-an-earlier-run");
         job["metadata"]["creationTimestamp"] = json!("2026-01-02T03:00:00Z");
-        let status = if ended { "True" } else { "False" };
+        let status = if has_ended { "True" } else { "False" };
         job["status"] = json!({"conditions": [{"type": "Failed", "status": status, "reason": "DeadlineExceeded"}]});
         self.jobs
             .insert(job["metadata"]["name"].as_str().unwrap().to_owned(), job);
     }
 
-    /// The Job ends by its own deadline, and is not deleted yet.
-    pub fn end(&mut self, name: &str) {
+    /// Ends a Job by its own deadline, without deleting it.
+    pub fn expire_job(&mut self, name: &str) {
         let job = self.jobs.get_mut(name).expect("a Job of that name");
         job["status"] = json!({"conditions": [{"type": "Failed", "status": "True", "reason": "DeadlineExceeded"}]});
     }
 
-    /// The pods of all Jobs. `given`: the ordinals that have got a copy.
-    pub fn pods(&self, namespace: Option<&str>, given: &BTreeSet<u32>) -> Vec<Value> {
+    /// The pods of all active Jobs. `seeded_ordinals` are the ordinals that have received a copy.
+    pub fn pods(&self, namespace: Option<&str>, seeded_ordinals: &BTreeSet<u32>) -> Vec<Value> {
         // The Job controller deletes the pod of a Job whose deadline has passed.
         let is_active = |job: &Value| job["status"]["conditions"][0]["status"] != "True";
-        let here = |job: &&Value| {
+        let is_listed = |job: &&Value| {
             is_active(job)
                 && namespace.is_none_or(|namespace| job["metadata"]["namespace"] == namespace)
         };
         self.jobs
             .values()
-            .filter(here)
-            .map(|job| self.pod(job, given))
+            .filter(is_listed)
+            .map(|job| self.pod_for_job(job, seeded_ordinals))
             .collect()
     }
 
-    fn pod(&self, job: &Value, given: &BTreeSet<u32>) -> Value {
-        let (name, template) = (
-            job["metadata"]["name"].as_str().unwrap(),
-            &job["spec"]["template"],
-        );
+    fn pod_for_job(&self, job: &Value, seeded_ordinals: &BTreeSet<u32>) -> Value {
+        let name = job["metadata"]["name"].as_str().unwrap();
+        let template = &job["spec"]["template"];
         let mut metadata = template["metadata"].clone();
         metadata["name"] = json!(format!("{name}-x7k2p"));
         metadata["namespace"] = job["metadata"]["namespace"].clone();
@@ -95,58 +95,61 @@ impl Helpers {
         // As before Kubernetes 1.27.
         metadata["labels"]["job-name"] = json!(name);
         metadata["ownerReferences"] = json!([{"kind": "Job", "name": name, "uid": job["metadata"]["uid"], "controller": true}]);
-        let ended = match job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str() {
+
+        let has_ended = match job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str() {
             Some("inspect" | "store" | "drill") => false,
-            Some("seed") => given.contains(&ordinal(job)),
+            Some("seed") => seeded_ordinals.contains(&job_ordinal(job)),
             _ => true,
         };
-        let state = if ended {
+        let state = if has_ended {
             json!({"terminated": {"exitCode": 0}})
         } else {
             json!({"running": {}})
         };
-        let mut status = json!({"phase": if ended { "Succeeded" } else { "Running" },
+        let mut status = json!({"phase": if has_ended { "Succeeded" } else { "Running" },
             "containerStatuses": [{"name": "helper", "image": "i", "imageID": "i@sha256:1", "state": state}]});
         match job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str() {
-            Some("seed") => status["podIP"] = seeding::address(ordinal(job)),
+            Some("seed") => status["podIP"] = seeding::seed_pod_ip(job_ordinal(job)),
             Some("store" | "drill") => status["podIP"] = json!("10.0.9.9"),
             _ => {}
         }
+
         let image = job["spec"]["template"]["spec"]["containers"][0]["image"]
             .as_str()
             .unwrap();
-        if self.unpullable.contains(image) {
+        if self.unpullable_images.contains(image) {
             let state = json!({"waiting": {"reason": "ImagePullBackOff", "message": "Back-off pulling image"}});
             status = json!({"phase": "Pending", "containerStatuses": [{"name": "helper", "image": image, "imageID": "", "state": state}]});
         }
-        if let Some((reason, message)) = cannot_start(&template["spec"]) {
+        if let Some((reason, message)) = pod_start_failure(&template["spec"]) {
             let state = json!({"waiting": {"reason": reason, "message": message}});
             status = json!({"phase": "Pending", "containerStatuses": [{"name": "helper", "image": image, "imageID": "", "state": state}]});
         }
-        if let Some(why) = self.unscheduled {
+        if let Some(why) = self.unschedulable_reason {
             status = json!({"phase": "Pending", "conditions":
                 [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": why}]});
         }
+
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"], "status": status})
     }
 
-    /// Time passes with each read: a Job that is not deleted ends by its own deadline.
-    fn look(&mut self, name: &str) -> Option<Value> {
-        let asked = self.asked.entry(name.to_owned()).or_default();
-        *asked += 1;
+    /// Reads a Job. Time passes with each read: a Job that is not deleted ends by its own deadline.
+    fn read_job(&mut self, name: &str) -> Option<Value> {
+        let read_count = self.read_counts.entry(name.to_owned()).or_default();
+        *read_count += 1;
         let job = self.jobs.get_mut(name)?;
-        if *asked > 3 && job["status"].is_null() {
+        if *read_count > 3 && job["status"].is_null() {
             job["status"] = json!({"conditions": [{"type": "Failed", "status": "True", "reason": "DeadlineExceeded"}]});
         }
         Some(job.clone())
     }
 
-    fn of_pod(&self, pod: &str) -> Option<&Value> {
+    fn job_of_pod(&self, pod: &str) -> Option<&Value> {
         self.jobs.get(pod.strip_suffix("-x7k2p")?)
     }
 }
 
-fn is_about_backups(job: &Value) -> bool {
+fn is_backup_job(job: &Value) -> bool {
     matches!(
         job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str(),
         Some("store" | "drill")
@@ -154,8 +157,8 @@ fn is_about_backups(job: &Value) -> bool {
 }
 
 /// The ordinal whose volume a Job reads.
-fn ordinal(job: &Value) -> u32 {
-    // `db-1-inspect`.
+fn job_ordinal(job: &Value) -> u32 {
+    // The name is like `db-1-inspect`.
     let (pod, _kind) = job["metadata"]["name"]
         .as_str()
         .unwrap()
@@ -164,20 +167,22 @@ fn ordinal(job: &Value) -> u32 {
     pod.rsplit('-').next().unwrap().parse().unwrap()
 }
 
-impl Shared {
-    /// Writes, and reads of what was written; `None`: something else is asked.
-    pub(super) fn helpers(
+impl SharedWorld {
+    /// Handles the requests for helper Jobs and their pods. Returns `None` for other requests.
+    pub(super) fn handle_helper_request(
         &self,
         world: &mut World,
-        asked: &Asked,
+        api_call: &ApiCall,
         request: &Request,
-    ) -> Option<Answer> {
+    ) -> Option<FakeResponse> {
         let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-        match (asked.verb, asked.resource.as_str(), &asked.name) {
-            ("create", "pods" | "jobs", None) => Some(created(world, asked, request, body)),
-            ("get", "jobs", Some(name)) => Some(match world.helpers.look(name) {
-                Some(job) => Answer::Json(job),
-                None => Answer::error(404, format!("jobs.batch \"{name}\" not found")),
+        match (api_call.verb, api_call.resource.as_str(), &api_call.name) {
+            ("create", "pods" | "jobs", None) => {
+                Some(create_job_or_pod(world, api_call, request, body))
+            }
+            ("get", "jobs", Some(name)) => Some(match world.helpers.read_job(name) {
+                Some(job) => FakeResponse::Json(job),
+                None => FakeResponse::error(404, format!("jobs.batch \"{name}\" not found")),
             }),
             ("delete", "jobs", Some(name)) => {
                 let uid = world
@@ -186,7 +191,7 @@ impl Shared {
                     .get(name)
                     .map(|job| job["metadata"]["uid"].clone());
                 let Some(uid) = uid else {
-                    return Some(Answer::error(
+                    return Some(FakeResponse::error(
                         404,
                         format!("jobs.batch \"{name}\" not found"),
                     ));
@@ -195,155 +200,193 @@ impl Shared {
                     body["preconditions"]["uid"], uid,
                     "a Job is deleted by its uid"
                 );
-                if !world.helpers.undeletable {
+                if !world.helpers.ignores_deletes {
                     world.helpers.jobs.remove(name);
                     world.helpers.deleted.push(name.clone());
                 }
-                Some(Answer::Json(json!({"kind": "Status", "status": "Success"})))
+                Some(FakeResponse::Json(
+                    json!({"kind": "Status", "status": "Success"}),
+                ))
             }
             ("get", "pods/log", Some(pod)) => {
-                Some(copied(world, pod).unwrap_or_else(|| log(world, pod)))
+                Some(copy_job_log(world, pod).unwrap_or_else(|| pod_log(world, pod)))
             }
             ("get", "pods/exec", Some(pod)) => {
-                let job = world.helpers.of_pod(pod)?;
+                let job = world.helpers.job_of_pod(pod)?;
                 let set = job["metadata"]["labels"]["kubectl-mariadb/set"]
                     .as_str()
                     .unwrap()
                     .to_owned();
                 let shared = self.clone();
-                if is_about_backups(job) {
+                if is_backup_job(job) {
                     let name = job["metadata"]["name"].as_str().unwrap().to_owned();
-                    return Some(Answer::exec(move |exec| shared.stand(exec, set, name)));
-                }
-                let ordinal = ordinal(job);
-                if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "seed" {
-                    return Some(Answer::exec(move |exec| {
-                        shared.take_over(exec, set, ordinal)
+                    return Some(FakeResponse::exec(move |exec| {
+                        shared.run_backup_script(exec, set, name)
                     }));
                 }
-                Some(Answer::exec(move |exec| {
-                    shared.look_at_rest(exec, set, ordinal)
+                let ordinal = job_ordinal(job);
+                if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "seed" {
+                    return Some(FakeResponse::exec(move |exec| {
+                        shared.run_seed_script(exec, set, ordinal)
+                    }));
+                }
+                Some(FakeResponse::exec(move |exec| {
+                    shared.sample_volume(exec, set, ordinal)
                 }))
             }
             _ => None,
         }
     }
 
-    async fn look_at_rest(self, mut exec: Exec, set: String, ordinal: u32) {
-        let mut last = String::new();
-        while let Some(line) = exec.line().await {
+    async fn sample_volume(self, mut exec: FakeExec, set: String, ordinal: u32) {
+        let mut last_line = String::new();
+        while let Some(line) = exec.read_line().await {
             if line == "--go" {
                 break;
             }
-            last = line;
+            last_line = line;
         }
-        assert_eq!(last, "sample_at_rest", "a helper pod has no server to ask");
-        if self.lock().helpers.unreadable.contains(&ordinal) {
-            exec.stderr("cat: read error: Input/output error").await;
+        assert_eq!(
+            last_line, "sample_at_rest",
+            "a helper pod has no server to ask"
+        );
+        if self.lock().helpers.unreadable_volumes.contains(&ordinal) {
+            exec.write_stderr("cat: read error: Input/output error")
+                .await;
             exec.exit(1).await;
             return;
         }
-        let text = sample::at_rest(self.lock().cluster(&set), ordinal);
-        exec.stdout(text).await;
+        let text = sample::sample_files(self.lock().cluster(&set), ordinal);
+        exec.write_stdout(text).await;
         exec.exit(0).await;
     }
 }
 
-fn created(world: &mut World, asked: &Asked, request: &Request, mut object: Value) -> Answer {
-    if let Some(words) = world.helpers.quota.filter(|_| asked.resource == "pods") {
-        return Answer::error(403, words);
+fn create_job_or_pod(
+    world: &mut World,
+    api_call: &ApiCall,
+    request: &Request,
+    mut object: Value,
+) -> FakeResponse {
+    if let Some(message) = world
+        .helpers
+        .quota_error
+        .filter(|_| api_call.resource == "pods")
+    {
+        return FakeResponse::error(403, message);
     }
+
     let name = object["metadata"]["name"].as_str().unwrap().to_owned();
-    object["metadata"]["namespace"] = json!(asked.namespace);
-    if asked.resource == "pods" {
+    object["metadata"]["namespace"] = json!(api_call.namespace);
+    if api_call.resource == "pods" {
         assert_eq!(
-            request.query("dryRun"),
+            request.query_param("dryRun"),
             Some("All"),
             "no bare pod is created"
         );
-        if let Some(name) = world.helpers.injects {
+        if let Some(name) = world.helpers.injected_container {
             object["spec"]["containers"]
                 .as_array_mut()
                 .unwrap()
                 .push(json!({"name": name}));
         }
-        return Answer::Json(object);
+        return FakeResponse::Json(object);
     }
+
     if world.helpers.jobs.contains_key(&name) {
-        return Answer::error(409, format!("jobs.batch \"{name}\" already exists"));
+        return FakeResponse::error(409, format!("jobs.batch \"{name}\" already exists"));
     }
-    if request.query("dryRun").is_some() {
-        return Answer::Json(object);
+    if request.query_param("dryRun").is_some() {
+        return FakeResponse::Json(object);
     }
+
     object["metadata"]["uid"] = json!(format!("uid-{name}-{}", world.helpers.created.len()));
     let kind = object["metadata"]["labels"]["kubectl-mariadb/helper"].as_str();
-    let claimed = !matches!(kind, Some("try" | "trial" | "store" | "drill"));
+    let mounts_member_claim = !matches!(kind, Some("try" | "trial" | "store" | "drill"));
     if let Some(cluster) = world
         .clusters
         .iter()
-        .find(|cluster| claimed && cluster.volumes.one_pod)
+        .find(|cluster| mounts_member_claim && cluster.volumes.is_read_write_once_pod)
     {
-        let pod = &cluster.members[&ordinal(&object)].pod;
+        let pod = &cluster.members[&job_ordinal(&object)].pod;
         assert!(
-            matches!(pod, super::Pod::Absent | super::Pod::Pending(_)),
+            matches!(pod, super::PodState::Absent | super::PodState::Pending(_)),
             "it would wait for the pod of the member: {pod:?}"
         );
     }
+
     match object["metadata"]["labels"]["kubectl-mariadb/helper"].as_str() {
-        Some("reset") if world.helpers.unwritable.contains(&ordinal(&object)) => {}
-        Some("write") if command(&object, 3) == "form" => {
+        Some("reset")
+            if world
+                .helpers
+                .unwritable_volumes
+                .contains(&job_ordinal(&object)) => {}
+        Some("write") if command_word(&object, 3) == "form" => {
             let set = object["metadata"]["labels"]["kubectl-mariadb/set"]
                 .as_str()
                 .unwrap()
                 .to_owned();
-            world.cluster(&set).as_galera().form_alone(ordinal(&object));
+            world
+                .cluster(&set)
+                .as_galera()
+                .write_solo_gvwstate(job_ordinal(&object));
         }
-        Some("write") => write(world, &object),
+        Some("write") => simulate_grastate_write(world, &object),
         Some("seed") => {
             let set = object["metadata"]["labels"]["kubectl-mariadb/set"]
                 .as_str()
                 .unwrap()
                 .to_owned();
-            world.cluster(&set).seeding.given.remove(&ordinal(&object));
+            world
+                .cluster(&set)
+                .seeding
+                .donor_by_ordinal
+                .remove(&job_ordinal(&object));
         }
         Some("reset") => {
             let set = object["metadata"]["labels"]["kubectl-mariadb/set"]
                 .as_str()
                 .unwrap()
                 .to_owned();
-            world.cluster(&set).as_galera().mark(ordinal(&object));
+            world
+                .cluster(&set)
+                .as_galera()
+                .invalidate_data(job_ordinal(&object));
         }
         _ => {}
     }
+
     world.helpers.created.push(object.clone());
     world.helpers.jobs.insert(name, object.clone());
-    if world.helpers.silent {
-        return Answer::Hang;
+    if world.helpers.hangs_on_create {
+        return FakeResponse::Hang;
     }
-    if world.helpers.nameless {
+    if world.helpers.omits_uid {
         object["metadata"]["uid"] = Value::Null;
     }
-    Answer::Json(object)
+    FakeResponse::Json(object)
 }
 
-/// A word of what a Job runs.
-fn command(job: &Value, number: usize) -> &str {
-    job["spec"]["template"]["spec"]["containers"][0]["command"][number]
+/// The word at this index of a Job's command line.
+fn command_word(job: &Value, index: usize) -> &str {
+    job["spec"]["template"]["spec"]["containers"][0]["command"][index]
         .as_str()
         .unwrap_or_default()
 }
 
-/// What the script of a writer does, where nothing else has written meanwhile.
-fn write(world: &mut World, job: &Value) {
+/// Simulates the Job that writes `grastate.dat`, and asserts that nothing else has changed the file
+/// meanwhile.
+fn simulate_grastate_write(world: &mut World, job: &Value) {
     let words = job["spec"]["template"]["spec"]["containers"][0]["command"]
         .as_array()
         .unwrap();
-    let said = |number: usize| words[number].as_str().unwrap().to_owned();
-    let ordinal = ordinal(job);
+    let argument = |index: usize| words[index].as_str().unwrap().to_owned();
+    let ordinal = job_ordinal(job);
     assert!(
-        !world.helpers.unreadable.contains(&ordinal),
+        !world.helpers.unreadable_volumes.contains(&ordinal),
         "nothing is written to what could not be read"
     );
+
     let galera = world
         .cluster(
             job["metadata"]["labels"]["kubectl-mariadb/set"]
@@ -351,33 +394,36 @@ fn write(world: &mut World, job: &Value) {
                 .unwrap(),
         )
         .as_galera();
-    let now = galera.grastate(ordinal);
+    let current = galera.grastate_file(ordinal);
     assert!(
-        now == said(5) || now == said(6),
-        "it is written over what was seen, or again: {now}"
+        current == argument(5) || current == argument(6),
+        "it is written over what was seen, or again: {current}"
     );
-    galera.put_grastate(ordinal, &said(6));
+    galera.write_grastate(ordinal, &argument(6));
 }
 
-/// The output of a Job that takes or moves a copy.
-fn copied(world: &mut World, pod: &str) -> Option<Answer> {
-    let job = world.helpers.of_pod(pod)?.clone();
+/// The log of a Job that receives or moves a copy; `None` for other pods.
+fn copy_job_log(world: &mut World, pod: &str) -> Option<FakeResponse> {
+    let job = world.helpers.job_of_pod(pod)?.clone();
     let kind = job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str();
-    let (task, mark) = (command(&job, 5), command(&job, 6));
+    let task = command_word(&job, 5);
+    let mark = command_word(&job, 6);
     if !matches!(kind, Some("seed" | "place")) || task == "new" {
         return None;
     }
     let set = job["metadata"]["labels"]["kubectl-mariadb/set"]
         .as_str()
         .unwrap();
-    Some(Answer::Page(
+    Some(FakeResponse::Text(
         200,
-        world.cluster(set).renew(ordinal(&job), task, mark),
+        world
+            .cluster(set)
+            .run_copy_task(job_ordinal(&job), task, mark),
     ))
 }
 
-fn log(world: &World, pod: &str) -> Answer {
-    if let Some(job) = world.helpers.of_pod(pod) {
+fn pod_log(world: &World, pod: &str) -> FakeResponse {
+    if let Some(job) = world.helpers.job_of_pod(pod) {
         let set = job["metadata"]["labels"]["kubectl-mariadb/set"]
             .as_str()
             .unwrap();
@@ -393,49 +439,50 @@ fn log(world: &World, pod: &str) -> Answer {
             let provider = job["spec"]["template"]["spec"]["containers"][0]["command"][4]
                 .as_str()
                 .unwrap();
-            if !provider.is_empty() && world.helpers.without_galera.contains(image) {
-                return Answer::Page(
+            if !provider.is_empty() && world.helpers.images_without_galera.contains(image) {
+                return FakeResponse::Text(
                     200,
                     Box::leak(format!("kubectl-mariadb: missing: {provider}\n").into_boxed_str()),
                 );
             }
             let text = format!(
                 "mariadbd  Ver {}-MariaDB-log for Linux on x86_64 (Source)\n",
-                cluster.version_in(image)
+                cluster.version_of_image(image)
             );
-            return Answer::Page(200, Box::leak(text.into_boxed_str()));
+            return FakeResponse::Text(200, Box::leak(text.into_boxed_str()));
         }
         if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "trial" {
-            let told = "2026-01-02  4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'\n";
-            return Answer::Page(200, world.helpers.trial_log.unwrap_or(told));
+            let default_log = "2026-01-02  4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'\n";
+            return FakeResponse::Text(200, world.helpers.trial_log.unwrap_or(default_log));
         }
-        if command(job, 3) == "form" {
-            return Answer::Page(200, "kubectl-mariadb: gvwstate.dat: written\n");
+        if command_word(job, 3) == "form" {
+            return FakeResponse::Text(200, "kubectl-mariadb: gvwstate.dat: written\n");
         }
         if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "seed" {
-            return Answer::Page(
+            return FakeResponse::Text(
                 200,
                 "[00] 2026-01-02 04:00:00 completed OK!\nkubectl-mariadb: finished\n",
             );
         }
-        let super::Engine::Galera(galera) = &cluster.engine else {
+
+        let super::ClusterEngine::Galera(galera) = &cluster.engine else {
             panic!("only Galera has positions")
         };
         let helper = job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str();
-        if helper == Some("reset") && world.helpers.unwritable.contains(&ordinal(job)) {
-            return Answer::Page(
+        if helper == Some("reset") && world.helpers.unwritable_volumes.contains(&job_ordinal(job)) {
+            return FakeResponse::Text(
                 200,
                 "kubectl-mariadb: refused: grastate.dat cannot be written\n",
             );
         }
         if matches!(helper, Some("write" | "reset")) {
-            let text = galera.grastate(ordinal(job));
+            let text = galera.grastate_file(job_ordinal(job));
             let lines = text.lines().filter(|line| {
                 ["uuid:", "seqno:", "safe"]
                     .iter()
                     .any(|key| line.starts_with(key))
             });
-            let said: Vec<String> = lines
+            let fields: Vec<String> = lines
                 .map(|line| {
                     line.split_whitespace()
                         .collect::<Vec<_>>()
@@ -443,14 +490,15 @@ fn log(world: &World, pod: &str) -> Answer {
                         .replacen(':', "", 1)
                 })
                 .collect();
-            let text = format!("kubectl-mariadb: grastate.dat: {} \n", said.join(" "));
-            return Answer::Page(200, Box::leak(text.into_boxed_str()));
+            let text = format!("kubectl-mariadb: grastate.dat: {} \n", fields.join(" "));
+            return FakeResponse::Text(200, Box::leak(text.into_boxed_str()));
         }
-        let position = galera.position(ordinal(job));
+
+        let position = galera.recovered_position(job_ordinal(job));
         let found = format!(
             "2026-01-02  4:00:00 0 [Note] WSREP: Recovered position: {position}\nkubectl-mariadb: exit 0\n"
         );
-        return Answer::Page(
+        return FakeResponse::Text(
             200,
             world
                 .helpers
@@ -458,15 +506,16 @@ fn log(world: &World, pod: &str) -> Answer {
                 .unwrap_or(Box::leak(found.into_boxed_str())),
         );
     }
+
     let member = world.clusters.iter().find_map(|cluster| {
         cluster
             .members
             .iter()
-            .find(|(ordinal, _)| cluster.pod(**ordinal) == pod)
+            .find(|(ordinal, _)| cluster.pod_name(**ordinal) == pod)
             .map(|(_, member)| member)
     });
     match member {
-        Some(member) => Answer::Page(200, member.log),
-        None => Answer::error(404, format!("pods \"{pod}\" not found")),
+        Some(member) => FakeResponse::Text(200, member.log),
+        None => FakeResponse::error(404, format!("pods \"{pod}\" not found")),
     }
 }

@@ -1,6 +1,7 @@
 //! The model world: StatefulSets, pods and the servers in them, behind the fake API server.
 //!
-//! A test changes the world between two checks of the program; what the program sees follows from it.
+//! A test changes the world between two checks of the program; what the program sees follows from
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -9,9 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::Value;
 
-use super::server::{Builder, Server};
+use super::server::{FakeApiServer, FakeServerBuilder};
 
-mod answers;
 pub mod backups;
 pub mod binary_logs;
 mod checks;
@@ -29,6 +29,7 @@ mod objects;
 mod operator;
 mod relay;
 pub mod replication;
+mod responses;
 mod restoring;
 pub mod rolling;
 mod sample;
@@ -39,57 +40,59 @@ pub mod tables;
 pub mod volumes;
 mod watches;
 
-pub use cluster::{Cluster, Engine, ExecState, Member, Pod, Sql};
+pub use cluster::{ClusterEngine, ExecBehavior, PodState, SimCluster, SimMember, SqlBehavior};
 
-use answers::{Asked, selected};
-use config_maps::ConfigMaps;
-use helpers::Helpers;
+use config_maps::ConfigMapStore;
+use helpers::HelperJobs;
+use responses::{ApiCall, filter_by_selectors};
 
+/// The state of the simulated Kubernetes cluster and of the MariaDB servers in it.
 #[derive(Default)]
 pub struct World {
-    pub nodes: BTreeMap<String, Node>,
-    pub clusters: Vec<Cluster>,
+    pub nodes: BTreeMap<String, NodeState>,
+    pub clusters: Vec<SimCluster>,
     /// Permissions that the user lacks: `list nodes`, `get pods/exec` …
-    pub denied: BTreeSet<&'static str>,
-    /// Images of the operators that run beside.
-    pub operators: Vec<&'static str>,
+    pub denied_permissions: BTreeSet<&'static str>,
+    /// The images of the operators that are installed.
+    pub operator_images: Vec<&'static str>,
     /// Whole `Secret` objects.
     pub secrets: Vec<Value>,
-    pub helpers: Helpers,
-    pub backups: backups::Backups,
-    pub schedules: schedules::Schedules,
-    pub config_maps: ConfigMaps,
+    pub helpers: HelperJobs,
+    pub backups: backups::BackupVolume,
+    pub schedules: schedules::ScheduleObjects,
+    pub config_maps: ConfigMapStore,
     /// `HorizontalPodAutoscaler` objects of the namespace.
-    pub horizontal: Vec<Value>,
+    pub horizontal_autoscalers: Vec<Value>,
     /// `VerticalPodAutoscaler` objects; without one the kind is not installed.
-    pub vertical: Vec<Value>,
-    /// Every request fails so: `(503, "…")`.
-    pub down: Option<(u16, &'static str)>,
-    /// An increment breaks every open watch and exec.
-    pub cuts: u32,
-    /// An increment ends every watch with 410.
-    pub expiries: u32,
-    pub told: watches::Told,
-    /// How often a budget refused an eviction.
-    pub held_back: u32,
-    /// The response of a pod to a statement; without a pod's name, that of all pods.
-    pub replies: BTreeMap<(String, String), client::Reply>,
-    /// Every statement that a server got, after the name of its pod.
+    pub vertical_autoscalers: Vec<Value>,
+    /// If set, every request fails with this status and message.
+    pub api_error: Option<(u16, &'static str)>,
+    /// Incrementing this breaks every open watch and exec.
+    pub disconnect_count: u32,
+    /// Incrementing this ends every watch with 410.
+    pub expiry_count: u32,
+    pub list_history: watches::ListHistory,
+    /// How often a PodDisruptionBudget refused an eviction.
+    pub refused_evictions: u32,
+    /// Scripted replies by pod name and statement. An empty pod name applies to all pods.
+    pub replies: BTreeMap<(String, String), client::SqlReply>,
+    /// Every statement that a server received, as pod name and statement.
     pub statements: Vec<(String, String)>,
     /// The accounts that clients named, empty for the container's own.
     pub accounts: Vec<String>,
-    pub connections: u64,
+    pub connection_count: u64,
     /// Connections whose statement was killed.
-    pub killed: BTreeSet<u64>,
+    pub killed_connections: BTreeSet<u64>,
     pub sql_mode: &'static str,
-    /// Statements so far that changed whether a server is writable, or its source.
-    pub orders: usize,
-    /// The response to the one of this number is lost: it was executed, and the connection breaks.
-    pub breaks_after: Option<usize>,
+    /// The number of statements so far that changed a server's `read_only` or its replication.
+    pub admin_statement_count: usize,
+    /// The number of the admin statement whose response is lost: it is executed, and then the
+    /// connection breaks.
+    pub break_after_statement: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Node {
+pub enum NodeState {
     Ready,
     NotReady,
     /// Its kubelet has stopped reporting.
@@ -98,23 +101,23 @@ pub enum Node {
 
 /// A world that a server and a test share.
 #[derive(Clone)]
-pub struct Shared(Arc<Inner>);
+pub struct SharedWorld(Arc<SharedWorldState>);
 
-struct Inner {
+struct SharedWorldState {
     world: Mutex<World>,
-    /// Counts changes; versions of objects are made of it.
-    changes: tokio::sync::watch::Sender<u64>,
-    /// Samples of all sessions and execs.
-    samples: AtomicUsize,
+    /// Counts the changes to the world. Resource versions are derived from it.
+    change_counter: tokio::sync::watch::Sender<u64>,
+    /// The number of samples taken by all sessions and execs.
+    sample_count: AtomicUsize,
 }
 
-/// The world, to be changed: its watches check for changes afterwards.
-pub struct Guard<'a> {
+/// Write access to the world. Dropping it makes the watches check for changes.
+pub struct WorldGuard<'a> {
     world: Option<MutexGuard<'a, World>>,
-    inner: &'a Inner,
+    inner: &'a SharedWorldState,
 }
 
-impl Deref for Guard<'_> {
+impl Deref for WorldGuard<'_> {
     type Target = World;
 
     fn deref(&self) -> &World {
@@ -124,7 +127,7 @@ impl Deref for Guard<'_> {
     }
 }
 
-impl DerefMut for Guard<'_> {
+impl DerefMut for WorldGuard<'_> {
     fn deref_mut(&mut self) -> &mut World {
         self.world
             .as_mut()
@@ -132,45 +135,47 @@ impl DerefMut for Guard<'_> {
     }
 }
 
-impl Drop for Guard<'_> {
+impl Drop for WorldGuard<'_> {
     fn drop(&mut self) {
-        self.inner.changes.send_modify(|changes| *changes += 1);
+        self.inner
+            .change_counter
+            .send_modify(|changes| *changes += 1);
         self.world = None;
     }
 }
 
 impl World {
-    /// Three ready nodes and these clusters.
-    pub fn with(clusters: impl IntoIterator<Item = Cluster>) -> Shared {
+    /// Creates a world with three Ready nodes and these clusters.
+    pub fn with_clusters(clusters: impl IntoIterator<Item = SimCluster>) -> SharedWorld {
         let nodes = ["n1", "n2", "n3"]
-            .map(|name| (name.to_owned(), Node::Ready))
+            .map(|name| (name.to_owned(), NodeState::Ready))
             .into();
         let world = Mutex::new(Self {
             nodes,
             clusters: clusters.into_iter().collect(),
             ..Self::default()
         });
-        Shared(Arc::new(Inner {
+        SharedWorld(Arc::new(SharedWorldState {
             world,
-            changes: tokio::sync::watch::Sender::new(100),
-            samples: AtomicUsize::new(0),
+            change_counter: tokio::sync::watch::Sender::new(100),
+            sample_count: AtomicUsize::new(0),
         }))
     }
 
     /// Sets the response of all servers to a statement.
-    pub fn reply(&mut self, statement: &str, reply: client::Reply) {
+    pub fn set_reply(&mut self, statement: &str, response: client::SqlReply) {
         self.replies
-            .insert((String::new(), statement.to_owned()), reply);
+            .insert((String::new(), statement.to_owned()), response);
     }
 
-    /// Sets the response of one pod to it.
-    pub fn reply_of(&mut self, pod: &str, statement: &str, reply: client::Reply) {
+    /// Sets the response of one pod to a statement.
+    pub fn set_pod_reply(&mut self, pod: &str, statement: &str, response: client::SqlReply) {
         self.replies
-            .insert((pod.to_owned(), statement.to_owned()), reply);
+            .insert((pod.to_owned(), statement.to_owned()), response);
     }
 
     /// The cluster of this name.
-    pub fn cluster(&mut self, name: &str) -> &mut Cluster {
+    pub fn cluster(&mut self, name: &str) -> &mut SimCluster {
         self.clusters
             .iter_mut()
             .find(|cluster| cluster.name == name)
@@ -178,38 +183,38 @@ impl World {
     }
 }
 
-impl Shared {
-    pub fn lock(&self) -> Guard<'_> {
-        Guard {
+impl SharedWorld {
+    pub fn lock(&self) -> WorldGuard<'_> {
+        WorldGuard {
             world: Some(self.0.world.lock().unwrap()),
             inner: &self.0,
         }
     }
 
-    /// For reads, and for changes that no watch shows.
-    fn peek(&self) -> MutexGuard<'_, World> {
+    /// Locks the world without notifying watches: for reads, and for changes that no watch shows.
+    fn lock_quietly(&self) -> MutexGuard<'_, World> {
         self.0.world.lock().unwrap()
     }
 
-    fn changes(&self) -> tokio::sync::watch::Receiver<u64> {
-        self.0.changes.subscribe()
+    fn subscribe_to_changes(&self) -> tokio::sync::watch::Receiver<u64> {
+        self.0.change_counter.subscribe()
     }
 
-    fn version(&self) -> u64 {
-        *self.0.changes.borrow()
+    fn resource_version(&self) -> u64 {
+        *self.0.change_counter.borrow()
     }
 
     /// How often pods were sampled.
-    pub fn samples(&self) -> usize {
-        self.0.samples.load(Ordering::SeqCst)
+    pub fn sample_count(&self) -> usize {
+        self.0.sample_count.load(Ordering::SeqCst)
     }
 
-    pub async fn serve(&self) -> Server {
-        self.serve_as(Server::builder()).await
+    pub async fn serve(&self) -> FakeApiServer {
+        self.serve_with(FakeApiServer::builder()).await
     }
 
-    pub async fn serve_as(&self, builder: Builder) -> Server {
+    pub async fn serve_with(&self, builder: FakeServerBuilder) -> FakeApiServer {
         let world = self.clone();
-        builder.start(move |request| world.answer(request)).await
+        builder.start(move |request| world.respond(request)).await
     }
 }

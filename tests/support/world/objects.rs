@@ -2,31 +2,32 @@
 
 use serde_json::{Value, json};
 
-use super::{Cluster, Engine, Node, Pod};
+use super::{ClusterEngine, NodeState, PodState, SimCluster};
 
-pub(super) const CREATED: &str = "2026-01-02T03:04:05Z";
+pub(super) const CREATION_TIME: &str = "2026-01-02T03:04:05Z";
 
-impl Cluster {
+impl SimCluster {
     pub fn stateful_set(&self) -> Value {
         let mut container = json!({
             "name": "mariadb", "image": self.image, "args": self.args,
             "ports": [{ "containerPort": 3306 }],
             "volumeMounts": [{ "name": "data", "mountPath": "/var/lib/mysql" }],
         });
-        if matches!(self.engine, Engine::Galera(_)) {
+        if matches!(self.engine, ClusterEngine::Galera(_)) {
             container["ports"] = json!([{ "containerPort": 3306 }, { "containerPort": 4567 }]);
         }
-        let ordinals = json!({ "start": self.controller.start });
+
+        let ordinals = json!({ "start": self.controller.first_ordinal });
         let mut set = json!({
             "apiVersion": "apps/v1", "kind": "StatefulSet",
             "metadata": {
-                "name": self.name, "namespace": self.namespace, "uid": self.uid(), "resourceVersion": "100",
-                "generation": self.generation(), "creationTimestamp": CREATED, "labels": self.controller.labels.as_object().cloned().unwrap_or_default(),
-                "ownerReferences": self.operator.iter().map(|operator| operator.owner(&self.name)).collect::<Vec<_>>(),
+                "name": self.name, "namespace": self.namespace, "uid": self.set_uid(), "resourceVersion": "100",
+                "generation": self.generation(), "creationTimestamp": CREATION_TIME, "labels": self.controller.labels.as_object().cloned().unwrap_or_default(),
+                "ownerReferences": self.operator.iter().map(|operator| operator.owner_reference(&self.name)).collect::<Vec<_>>(),
             },
             "spec": {
                 "replicas": self.replicas, "serviceName": self.name, "ordinals": ordinals,
-                "podManagementPolicy": if self.controller.ordered { "OrderedReady" } else { "Parallel" },
+                "podManagementPolicy": if self.controller.is_ordered { "OrderedReady" } else { "Parallel" },
                 "persistentVolumeClaimRetentionPolicy": {
                     "whenScaled": if self.controller.deletes_claims { "Delete" } else { "Retain" }, "whenDeleted": "Retain",
                 },
@@ -42,140 +43,149 @@ impl Cluster {
                 "currentRevision": self.current_revision(), "updateRevision": self.update_revision(),
             },
         });
+
         if self.has_password_secret {
             let secret = json!({"secretKeyRef": {"name": "db-root", "key": "password"}});
             set["spec"]["template"]["spec"]["containers"][0]["env"] =
                 json!([{"name": "MARIADB_ROOT_PASSWORD", "valueFrom": secret}]);
         }
-        self.put_on_habits(&mut set["spec"]);
+        self.apply_habits_to_set(&mut set["spec"]);
         set
     }
 
-    fn uid(&self) -> String {
+    fn set_uid(&self) -> String {
         format!("uid-{}-{}", self.namespace, self.name)
     }
 
     pub fn pods(&self) -> Vec<Value> {
-        let own = self
+        let member_objects = self
             .members
             .keys()
             .filter_map(|ordinal| self.pod_object(*ordinal))
-            .chain(self.bootstrap_node());
-        own.chain(self.volumes.guests(&self.namespace)).collect()
+            .chain(self.bootstrap_pod());
+        member_objects
+            .chain(self.volumes.guest_pod_objects(&self.namespace))
+            .collect()
     }
 
     pub(super) fn pod_object(&self, ordinal: u32) -> Option<Value> {
         let member = &self.members[&ordinal];
-        let (phase, state, ready, node) = match &member.pod {
-            Pod::Absent => return None,
-            Pod::Pending(_) => ("Pending", Value::Null, false, false),
+        let (phase, state, ready, is_scheduled) = match &member.pod {
+            PodState::Absent => return None,
+            PodState::Pending(_) => ("Pending", Value::Null, false, false),
             _ if self.is_parked(ordinal) => (
                 "Succeeded",
                 json!({ "terminated": { "exitCode": 0, "reason": "Completed" } }),
                 false,
                 true,
             ),
-            Pod::Waiting { reason, message } => (
+            PodState::Waiting { reason, message } => (
                 "Running",
                 json!({ "waiting": { "reason": reason, "message": message } }),
                 false,
                 true,
             ),
-            Pod::Running { .. } if self.is_killed(ordinal) => (
+            PodState::Running { .. } if self.is_killed(ordinal) => (
                 "Running",
                 json!({ "terminated": { "exitCode": 137, "reason": "Error" } }),
                 false,
                 true,
             ),
-            Pod::Running { ready } => (
+            PodState::Running { ready } => (
                 "Running",
-                json!({ "running": { "startedAt": CREATED } }),
+                json!({ "running": { "startedAt": CREATION_TIME } }),
                 *ready,
                 true,
             ),
         };
-        let (name, image) = (self.pod(ordinal), self.image_of(ordinal));
-        let uid = uid(&name, member.remade);
+
+        let name = self.pod_name(ordinal);
+        let image = self.image_of(ordinal);
+        let uid = object_uid(&name, member.pod_recreations);
         let mut conditions =
             vec![json!({ "type": "Ready", "status": if ready { "True" } else { "False" } })];
-        if let Pod::Pending(message) = &member.pod {
+        if let PodState::Pending(message) = &member.pod {
             conditions.push(json!({ "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message }));
         }
-        let last = match &member.pod {
+
+        let last_state = match &member.pod {
             // As the kubelet reports a container that waits for its next start.
-            Pod::Waiting {
+            PodState::Waiting {
                 reason: "CrashLoopBackOff",
                 ..
             } => json!({ "terminated": { "exitCode": 1, "reason": "Error" } }),
             _ => json!({}),
         };
-        let statuses = if node {
+        let statuses = if is_scheduled {
             json!([{ "name": "mariadb", "image": image, "imageID": format!("{image}@sha256:1"), "ready": ready,
-                "restartCount": member.restarts, "state": state, "lastState": last }])
+                "restartCount": member.restarts, "state": state, "lastState": last_state }])
         } else {
             json!([])
         };
+
         let mut object = json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {
                 "name": name, "namespace": self.namespace, "uid": uid,
-                "creationTimestamp": self.pod_created(ordinal), "resourceVersion": "1",
-                "finalizers": if self.seeding.parked.contains(&ordinal) { vec!["kubectl-mariadb/parked"] } else { Vec::new() },
-                "deletionTimestamp": self.is_leaving(ordinal).then_some("2026-01-02T04:00:00Z"),
-                "deletionGracePeriodSeconds": self.is_leaving(ordinal).then_some(30),
+                "creationTimestamp": self.pod_creation_time(ordinal), "resourceVersion": "1",
+                "finalizers": if self.seeding.parked_pods.contains(&ordinal) { vec!["kubectl-mariadb/parked"] } else { Vec::new() },
+                "deletionTimestamp": self.is_terminating(ordinal).then_some("2026-01-02T04:00:00Z"),
+                "deletionGracePeriodSeconds": self.is_terminating(ordinal).then_some(30),
                 "labels": {
                     "app": self.name, "controller-revision-hash": self.revision_of(ordinal), "statefulset.kubernetes.io/pod-name": name,
                 },
-                "ownerReferences": [{ "kind": "StatefulSet", "name": self.name, "uid": self.uid(), "controller": true }],
+                "ownerReferences": [{ "kind": "StatefulSet", "name": self.name, "uid": self.set_uid(), "controller": true }],
             },
             "spec": {
-                "nodeName": node.then(|| member.node.clone()), "terminationGracePeriodSeconds": 30,
+                "nodeName": is_scheduled.then(|| member.node.clone()), "terminationGracePeriodSeconds": 30,
                 "containers": [{ "name": "mariadb", "image": image }],
-                "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": self.claim(ordinal) } }],
+                "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": self.claim_name(ordinal) } }],
             },
             "status": {
-                "phase": phase, "podIP": node.then(|| self.ip(ordinal)), "conditions": conditions, "containerStatuses": statuses,
+                "phase": phase, "podIP": is_scheduled.then(|| self.pod_ip(ordinal)), "conditions": conditions, "containerStatuses": statuses,
             },
         });
+
         if let Some(role) = &member.role {
             object["metadata"]["labels"]["role"] = json!(role);
         }
-        self.put_on_containers(ordinal, &mut object);
+        self.apply_habits_to_pod(ordinal, &mut object);
         Some(object)
     }
 
-    /// Its server has stopped, and its object is kept.
+    /// Whether the pod's server has stopped while a finalizer keeps its object.
     fn is_parked(&self, ordinal: u32) -> bool {
-        self.seeding.parked.contains(&ordinal)
-            && self.is_leaving(ordinal)
-            && !self.engine.runs(ordinal)
+        self.seeding.parked_pods.contains(&ordinal)
+            && self.is_terminating(ordinal)
+            && !self.engine.is_running(ordinal)
     }
 
-    fn claim(&self, ordinal: u32) -> String {
-        format!("data-{}", self.pod(ordinal))
+    fn claim_name(&self, ordinal: u32) -> String {
+        format!("data-{}", self.pod_name(ordinal))
     }
 
     pub fn claims(&self) -> Vec<Value> {
         if let Some(shared) = self.shared_claims() {
             return shared;
         }
-        let claim = |(ordinal, member): (&u32, &super::Member)| {
-            let name = self.claim(*ordinal);
-            let deletion = member.claim_deleted.then_some("2026-01-03T00:00:00Z");
+        let claim = |(ordinal, member): (&u32, &super::SimMember)| {
+            let name = self.claim_name(*ordinal);
+            let deletion = member.is_claim_deleted.then_some("2026-01-03T00:00:00Z");
             let annotations = member.claim_node.map(|node| {
                 json!({ "volume.kubernetes.io/selected-node": node, "volume.kubernetes.io/storage-provisioner": "local.example" })
             });
             let mut claim = json!({
                 "metadata": {
-                    "name": name, "namespace": self.namespace, "uid": uid(&name, member.claims_remade), "creationTimestamp": CREATED,
+                    "name": name, "namespace": self.namespace, "uid": object_uid(&name, member.claim_recreations), "creationTimestamp": CREATION_TIME,
                     "deletionTimestamp": deletion, "annotations": annotations.unwrap_or_else(|| json!({})),
                 },
                 "spec": { "storageClassName": "standard", "volumeName": format!("pv-{name}") },
                 "status": { "phase": "Bound" },
             });
+
             for (key, value) in self
                 .seeding
-                .made
+                .claim_annotations
                 .get(ordinal)
                 .and_then(Value::as_object)
                 .into_iter()
@@ -183,30 +193,34 @@ impl Cluster {
             {
                 claim["metadata"]["annotations"][key] = value.clone();
             }
-            self.volumes.tell(*ordinal, &mut claim);
+            self.volumes.fill_claim(*ordinal, &mut claim);
             claim
         };
-        let own = self
+
+        let member_objects = self
             .members
             .iter()
             .filter(|(_, member)| member.has_claim)
             .map(claim);
-        own.chain(self.volumes.others.iter().cloned()).collect()
+        member_objects
+            .chain(self.volumes.other_claims.iter().cloned())
+            .collect()
     }
 
-    /// Volumes on the disks of the nodes.
-    pub fn volumes(&self) -> Vec<Value> {
-        let mut lies = if self.controller.network_volumes {
+    /// The PersistentVolumes of the members: local ones, or network storage if the controller says
+    /// so.
+    pub fn persistent_volumes(&self) -> Vec<Value> {
+        let mut spec = if self.controller.has_network_volumes {
             json!({ "csi": {} })
         } else {
             json!({ "local": { "path": "/disk" } })
         };
-        lies["persistentVolumeReclaimPolicy"] = json!(self.volumes.reclaim);
-        let volume = |ordinal: &u32| json!({ "metadata": { "name": format!("pv-{}", self.claim(*ordinal)) }, "spec": lies });
+        spec["persistentVolumeReclaimPolicy"] = json!(self.volumes.reclaim_policy);
+        let volume = |ordinal: &u32| json!({ "metadata": { "name": format!("pv-{}", self.claim_name(*ordinal)) }, "spec": spec });
         self.members.keys().map(volume).collect()
     }
 
-    pub fn budgets(&self) -> Vec<Value> {
+    pub fn disruption_budgets(&self) -> Vec<Value> {
         vec![json!({
             "metadata": { "name": self.name, "namespace": self.namespace, "generation": 1 },
             "spec": { "maxUnavailable": 1, "selector": { "matchLabels": { "app": self.name } } },
@@ -215,12 +229,16 @@ impl Cluster {
     }
 
     /// The pod that the Service for clients selects. `None`: all of them.
-    fn clients_pod(&self) -> Option<String> {
-        self.clients.map(|ordinal| self.pod(ordinal))
+    fn client_service_pod(&self) -> Option<String> {
+        self.client_service_target
+            .map(|ordinal| self.pod_name(ordinal))
     }
 
-    fn clients_service(&self) -> String {
-        let is_operated = self.operator.as_ref().is_some_and(|operator| operator.acts);
+    fn client_service_name(&self) -> String {
+        let is_operated = self
+            .operator
+            .as_ref()
+            .is_some_and(|operator| operator.is_active);
         format!(
             "{}-{}",
             self.name,
@@ -228,45 +246,49 @@ impl Cluster {
         )
     }
 
-    /// Changes the pod that the Service for clients selects, by JSON-patch operations. `None`: a test does not hold.
+    /// Applies JSON-patch operations that change which pod the client Service selects. Returns
+    /// `None` if a test fails.
     pub(super) fn patch_service(
         &mut self,
         name: &str,
         operations: &Value,
         dry_run: bool,
     ) -> Option<Value> {
-        const SELECTED: &str = "/spec/selector/statefulset.kubernetes.io~1pod-name";
+        const POD_SELECTOR_PATH: &str = "/spec/selector/statefulset.kubernetes.io~1pod-name";
         let service = |cluster: &Self| {
             cluster
                 .services()
                 .into_iter()
                 .find(|service| service["metadata"]["name"] == name)
         };
-        let before = (service(self)?, self.clients);
-        let mut tested = false;
+
+        let before = (service(self)?, self.client_service_target);
+        let mut has_tested_selector = false;
         for operation in operations.as_array().unwrap() {
-            let (path, value) = (operation["path"].as_str().unwrap(), &operation["value"]);
+            let path = operation["path"].as_str().unwrap();
+            let value = &operation["value"];
             match (operation["op"].as_str().unwrap(), path) {
                 ("test", path) if before.0.pointer(path) != Some(value) => return None,
-                ("test", path) => tested |= path == SELECTED,
-                ("replace", SELECTED) => {
+                ("test", path) => has_tested_selector |= path == POD_SELECTOR_PATH,
+                ("replace", POD_SELECTOR_PATH) => {
                     let selected = self
                         .members
                         .keys()
                         .copied()
-                        .find(|ordinal| *value == self.pod(*ordinal));
-                    self.clients = Some(selected.expect("a pod of this set"));
+                        .find(|ordinal| *value == self.pod_name(*ordinal));
+                    self.client_service_target = Some(selected.expect("a pod of this set"));
                 }
                 other => panic!("no operation of this world: {other:?}"),
             }
         }
+
         assert!(
-            tested,
+            has_tested_selector,
             "a change must test what it was made for: {operations}"
         );
         let after = service(self);
         if dry_run {
-            self.clients = before.1;
+            self.client_service_target = before.1;
         }
         after
     }
@@ -275,11 +297,11 @@ impl Cluster {
     pub fn services(&self) -> Vec<Value> {
         let service = |name: String, headless: bool| {
             let mut selector = json!({ "app": self.name });
-            if let Some(pod) = self.clients_pod().filter(|_| !headless) {
+            if let Some(pod) = self.client_service_pod().filter(|_| !headless) {
                 selector["statefulset.kubernetes.io/pod-name"] = json!(pod);
             }
             json!({
-                "metadata": { "name": name, "namespace": self.namespace, "uid": format!("uid-{name}"), "creationTimestamp": CREATED },
+                "metadata": { "name": name, "namespace": self.namespace, "uid": format!("uid-{name}"), "creationTimestamp": CREATION_TIME },
                 "spec": {
                     "clusterIP": if headless { "None" } else { "10.96.0.10" }, "selector": selector,
                     "publishNotReadyAddresses": headless,
@@ -288,7 +310,7 @@ impl Cluster {
         };
         vec![
             service(self.name.clone(), true),
-            service(self.clients_service(), false),
+            service(self.client_service_name(), false),
         ]
     }
 
@@ -296,16 +318,16 @@ impl Cluster {
         let endpoints: Vec<Value> = self
             .members
             .iter()
-            .filter(|(_, member)| !matches!(member.pod, Pod::Absent | Pod::Pending(_)))
-            .filter(|(ordinal, _)| self.clients_pod().is_none_or(|pod| pod == self.pod(**ordinal)))
+            .filter(|(_, member)| !matches!(member.pod, PodState::Absent | PodState::Pending(_)))
+            .filter(|(ordinal, _)| self.client_service_pod().is_none_or(|pod| pod == self.pod_name(**ordinal)))
             .map(|(ordinal, member)| {
                 json!({
-                    "addresses": [self.ip(*ordinal)], "conditions": { "ready": member.pod == Pod::Running { ready: true } },
-                    "targetRef": { "kind": "Pod", "name": self.pod(*ordinal), "namespace": self.namespace },
+                    "addresses": [self.pod_ip(*ordinal)], "conditions": { "ready": member.pod == PodState::Running { ready: true } },
+                    "targetRef": { "kind": "Pod", "name": self.pod_name(*ordinal), "namespace": self.namespace },
                 })
             })
             .collect();
-        let service = self.clients_service();
+        let service = self.client_service_name();
         vec![json!({
             "metadata": {
                 "name": format!("{service}-abc"), "namespace": self.namespace, "uid": format!("uid-{service}-abc"),
@@ -320,23 +342,23 @@ impl Cluster {
             let (kind, name) = object.split_once('/').expect("KIND/NAME");
             json!({
                 "metadata": { "name": format!("{name}.1"), "namespace": self.namespace }, "type": "Warning", "reason": reason,
-                "message": message, "count": 1, "lastTimestamp": CREATED, "involvedObject": { "kind": kind, "name": name },
+                "message": message, "count": 1, "lastTimestamp": CREATION_TIME, "involvedObject": { "kind": kind, "name": name },
             })
         };
-        self.warnings.iter().map(event).collect()
+        self.warning_events.iter().map(event).collect()
     }
 }
 
-fn uid(name: &str, remade: u32) -> String {
-    if remade == 0 {
+fn object_uid(name: &str, recreations: u32) -> String {
+    if recreations == 0 {
         format!("uid-{name}")
     } else {
-        format!("uid-{name}-{remade}")
+        format!("uid-{name}-{recreations}")
     }
 }
 
-impl Node {
-    pub fn object(&self, name: &str) -> Value {
+impl NodeState {
+    pub fn to_object(self, name: &str) -> Value {
         let (status, reason) = match self {
             Self::Ready => ("True", "KubeletReady"),
             Self::NotReady => ("False", "KubeletNotReady"),
@@ -344,18 +366,18 @@ impl Node {
         };
         json!({
             "metadata": {
-                "name": name, "uid": format!("uid-{name}"), "creationTimestamp": CREATED,
+                "name": name, "uid": format!("uid-{name}"), "creationTimestamp": CREATION_TIME,
                 "labels": { "topology.kubernetes.io/zone": format!("zone-{name}") },
             },
             "spec": {},
             "status": { "conditions": [{ "type": "Ready", "status": status, "reason": reason, "message": "as the test says",
-                "lastTransitionTime": CREATED }] },
+                "lastTransitionTime": CREATION_TIME }] },
         })
     }
 }
 
 /// The Deployment of a mariadb-operator, as its chart makes it.
-pub fn operator(image: &str) -> Value {
+pub fn operator_deployment(image: &str) -> Value {
     json!({
         "metadata": {
             "namespace": "ops", "name": "mariadb-operator", "labels": { "app.kubernetes.io/name": "mariadb-operator" },

@@ -2,42 +2,43 @@
 
 use serde_json::{Value, json};
 
-use super::controller::apply;
-use super::scaling::Scaling;
-use super::{Cluster, Engine, Pod};
+use super::controller::apply_json_patch;
+use super::scaling::ScaleOutPhase;
+use super::{ClusterEngine, PodState, SimCluster};
 
-const SINCE: &str = "2026-01-02T03:05:00Z";
-const UID: &str = "uid-mariadb";
+const TRANSITION_TIME: &str = "2026-01-02T03:05:00Z";
+const MARIADB_UID: &str = "uid-mariadb";
 
-/// The `MariaDB` object of a cluster and the state of its operator; a test writes into it what it needs.
-pub struct Operator {
-    /// `k8s.mariadb.com` …
+/// The `MariaDB` object of a cluster and the state of its operator; a test writes into it what it
+/// needs.
+pub struct SimOperator {
+    /// The API group, such as `k8s.mariadb.com`.
     pub group: &'static str,
-    /// `spec` and `status` of the `MariaDB` object.
+    /// The `spec` of the `MariaDB` object.
     pub spec: Value,
     pub status: Value,
     /// Whole `Backup` objects.
     pub backups: Vec<Value>,
     pub physical_backups: Vec<Value>,
     pub jobs: Vec<Value>,
-    /// The StatefulSet has not been made.
-    pub without_set: bool,
-    /// Without it the object stays as a test has written it.
-    pub acts: bool,
-    /// The ordinal that it bootstraps if none is forced.
-    pub chooses: u32,
-    /// Pods it has bootstrapped so far.
+    /// The StatefulSet has not been created.
+    pub is_set_missing: bool,
+    /// Whether the operator reconciles. Otherwise the object stays as a test has written it.
+    pub is_active: bool,
+    /// The ordinal that the operator bootstraps if none is forced.
+    pub bootstrap_choice: u32,
+    /// The ordinals that the operator has bootstrapped so far.
     pub bootstrapped: Vec<u32>,
-    /// Its progress in adding a replica.
-    pub scaling: Scaling,
-    /// The backup that it takes for a new replica fails.
+    /// The operator's progress in adding a replica.
+    pub scale_out_phase: ScaleOutPhase,
+    /// The backup that the operator takes for a new replica fails.
     pub backup_fails: bool,
     generation: u64,
 }
 
-impl Operator {
-    /// Ready, with the primary that the servers have.
-    pub(super) fn content(cluster: &Cluster) -> Self {
+impl SimOperator {
+    /// An operator that reports `cluster` as Ready, with ordinal 0 as the primary.
+    pub(super) fn healthy(cluster: &SimCluster) -> Self {
         let image = "ghcr.io/mariadb-operator/mariadb-operator:26.10.1";
         let mode = json!({ "enabled": true, "primary": { "podIndex": 0, "autoFailover": true }, "agent": { "image": image } });
         let mut spec = json!({
@@ -45,27 +46,29 @@ impl Operator {
             "updateStrategy": { "type": "ReplicasFirstPrimaryLast" },
         });
         let mut status = json!({
-            "conditions": [condition("Ready", "True", "StatefulSetReady", "Running"), condition("Updated", "True", "Updated", "Updated")],
-            "currentPrimary": cluster.pod(0), "currentPrimaryPodIndex": 0, "replicas": cluster.replicas,
+            "conditions": [condition_object("Ready", "True", "StatefulSetReady", "Running"), condition_object("Updated", "True", "Updated", "Updated")],
+            "currentPrimary": cluster.pod_name(0), "currentPrimaryPodIndex": 0, "replicas": cluster.replicas,
         });
+
         match &cluster.engine {
-            Engine::Galera(_) => {
+            ClusterEngine::Galera(_) => {
                 spec["galera"] = mode;
                 spec["galera"]["recovery"] = json!({ "enabled": true, "minClusterSize": 1 });
-                let ready = condition("GaleraReady", "True", "GaleraReady", "Galera ready");
+                let ready = condition_object("GaleraReady", "True", "GaleraReady", "Galera ready");
                 status["conditions"].as_array_mut().unwrap().push(ready);
             }
-            Engine::Gtid(_) if cluster.replicas > 1 => {
+            ClusterEngine::Gtid(_) if cluster.replicas > 1 => {
                 spec["replication"] = mode;
                 let role = |ordinal| if ordinal == 0 { "Primary" } else { "Replica" };
                 status["replication"]["roles"] = cluster
                     .members
                     .keys()
-                    .map(|ordinal| (cluster.pod(*ordinal), json!(role(*ordinal))))
+                    .map(|ordinal| (cluster.pod_name(*ordinal), json!(role(*ordinal))))
                     .collect();
             }
-            Engine::Gtid(_) => {}
+            ClusterEngine::Gtid(_) => {}
         }
+
         Self {
             group: "k8s.mariadb.com",
             spec,
@@ -73,78 +76,78 @@ impl Operator {
             backups: Vec::new(),
             physical_backups: Vec::new(),
             jobs: Vec::new(),
-            without_set: false,
-            acts: false,
-            chooses: 0,
+            is_set_missing: false,
+            is_active: false,
+            bootstrap_choice: 0,
             bootstrapped: Vec::new(),
-            scaling: Scaling::Rests,
+            scale_out_phase: ScaleOutPhase::Idle,
             backup_fails: false,
             generation: 1,
         }
     }
 
     /// Replaces a condition, or adds it.
-    pub fn condition(&mut self, name: &str, holds: &str, reason: &str, message: &str) {
+    pub fn set_condition(&mut self, name: &str, status: &str, reason: &str, message: &str) {
         let conditions = self.status["conditions"].as_array_mut().unwrap();
         conditions.retain(|condition| condition["type"] != name);
-        conditions.push(condition(name, holds, reason, message));
+        conditions.push(condition_object(name, status, reason, message));
     }
 
-    fn suspended(&self) -> bool {
+    fn is_suspended(&self) -> bool {
         self.spec["suspend"] == true
     }
 
-    pub(super) fn denies(&self, name: &str) -> bool {
+    pub(super) fn is_condition_false(&self, name: &str) -> bool {
         let mut conditions = self.status["conditions"].as_array().unwrap().iter();
         conditions.any(|condition| condition["type"] == name && condition["status"] == "False")
     }
 
-    fn finds_galera_lost(&mut self) {
+    fn report_galera_not_ready(&mut self) {
         self.status["galeraRecovery"] = Value::Null;
-        self.condition("GaleraReady", "False", "GaleraNotReady", "Galera not ready");
+        self.set_condition("GaleraReady", "False", "GaleraNotReady", "Galera not ready");
     }
 
     /// Applies JSON-patch operations to the spec; `None`: they cannot be applied.
-    fn patch(&mut self, operations: &Value) -> Option<()> {
-        let mut object =
-            json!({ "metadata": { "uid": UID, "generation": self.generation }, "spec": self.spec });
-        apply(&mut object, operations)?;
+    fn patch_spec(&mut self, operations: &Value) -> Option<()> {
+        let mut object = json!({ "metadata": { "uid": MARIADB_UID, "generation": self.generation }, "spec": self.spec });
+        apply_json_patch(&mut object, operations)?;
         self.spec = object["spec"].take();
         self.generation += 1;
         Some(())
     }
 
-    /// The owner reference of what it makes.
-    pub(super) fn owner(&self, name: &str) -> Value {
-        json!({ "apiVersion": format!("{}/v1alpha1", self.group), "kind": "MariaDB", "name": name, "uid": UID, "controller": true })
+    /// The owner reference on the objects that the operator creates.
+    pub(super) fn owner_reference(&self, name: &str) -> Value {
+        json!({ "apiVersion": format!("{}/v1alpha1", self.group), "kind": "MariaDB", "name": name, "uid": MARIADB_UID, "controller": true })
     }
 }
 
-fn condition(name: &str, holds: &str, reason: &str, message: &str) -> Value {
-    json!({ "type": name, "status": holds, "reason": reason, "message": message, "lastTransitionTime": SINCE })
+fn condition_object(name: &str, status: &str, reason: &str, message: &str) -> Value {
+    json!({ "type": name, "status": status, "reason": reason, "message": message, "lastTransitionTime": TRANSITION_TIME })
 }
 
-impl Cluster {
-    /// The same, managed by an operator that reconciles.
-    pub fn operated(self) -> Self {
-        let mut cluster = self.managed();
-        cluster.operator().acts = true;
-        cluster.rolling.on_delete = true;
+impl SimCluster {
+    /// Puts the cluster under a mariadb-operator that reconciles.
+    pub fn with_active_operator(self) -> Self {
+        let mut cluster = self.with_passive_operator();
+        cluster.operator().is_active = true;
+        cluster.rollout.is_on_delete = true;
         cluster
     }
 
-    /// Another client changes the object.
-    pub fn tell_operator(&mut self, change: impl FnOnce(&mut Value)) {
+    /// Changes the `MariaDB` spec as another client would.
+    pub fn edit_operator_spec(&mut self, change: impl FnOnce(&mut Value)) {
         let operator = self.operator();
         change(&mut operator.spec);
         operator.generation += 1;
     }
 
-    /// `None`: a test of the patch does not hold.
+    /// Applies JSON-patch operations to the `MariaDB` object and returns it, or `None` if a test of
+    /// the patch fails.
     pub(super) fn patch_operator(&mut self, operations: &Value, dry_run: bool) -> Option<Value> {
         let operator = self.operator();
         let before = (operator.spec.clone(), operator.generation);
-        operator.patch(operations)?;
+        operator.patch_spec(operations)?;
         let object = self.operator_objects("mariadbs").remove(0);
         if dry_run {
             let operator = self.operator();
@@ -155,81 +158,90 @@ impl Cluster {
 
     /// One step of the operator: the number of pods, then a recovery where no server is Primary.
     pub(super) fn tick_operator(&mut self) {
-        if !self.operator.as_ref().is_some_and(|operator| operator.acts) {
+        if !self
+            .operator
+            .as_ref()
+            .is_some_and(|operator| operator.is_active)
+        {
             return;
         }
-        if matches!(self.engine, Engine::Gtid(_)) {
+        if matches!(self.engine, ClusterEngine::Gtid(_)) {
             self.tick_replicas();
             return;
         }
-        let lost = self.as_galera().primaries().is_empty();
+
+        let has_no_primary = self.as_galera().primary_components().is_empty();
         let operator = self.operator();
-        if operator.suspended() {
-            operator.condition("Ready", "False", "Suspended", "Suspended");
-            // Another part of the operator watches the health of Galera, and ignores the suspension.
-            if lost {
-                operator.finds_galera_lost();
+        if operator.is_suspended() {
+            operator.set_condition("Ready", "False", "Suspended", "Suspended");
+            // Another part of the operator watches the health of Galera, and ignores the
+            // suspension.
+            if has_no_primary {
+                operator.report_galera_not_ready();
             }
             return;
         }
+
         let spec = operator.spec.clone();
-        if self.pass_on(&spec) {
+        if self.apply_operator_spec(&spec) {
             return;
         }
+
         let operator = self.operator();
         let replicas = u32::try_from(operator.spec["replicas"].as_u64().unwrap()).unwrap();
         let force = operator.spec["galera"]["recovery"]["forceClusterBootstrapInPod"].as_str();
         let force = force.map(|pod| pod.rsplit('-').next().unwrap().parse().unwrap());
-        let (chosen, recovers) = (
-            force.unwrap_or(operator.chooses),
-            operator.spec["galera"]["recovery"]["enabled"] == true,
-        );
-        let (denies, all) = (operator.denies("GaleraReady"), 0..replicas);
+        let chosen = force.unwrap_or(operator.bootstrap_choice);
+        let is_recovery_enabled = operator.spec["galera"]["recovery"]["enabled"] == true;
+        let is_galera_not_ready = operator.is_condition_false("GaleraReady");
+        let ordinals = 0..replicas;
         if self.replicas != replicas {
             self.scale_from_outside(replicas);
             return;
         }
-        let serving = all
+
+        let serving = ordinals
             .clone()
-            .filter(|ordinal| self.as_galera().serves(*ordinal))
+            .filter(|ordinal| self.as_galera().is_serving(*ordinal))
             .count();
-        let running = all
+        let are_all_running = ordinals
             .clone()
-            .all(|ordinal| matches!(self.members[&ordinal].pod, Pod::Running { .. }));
-        let is_whole = serving == replicas as usize;
-        let pod = self.pod(chosen);
+            .all(|ordinal| matches!(self.members[&ordinal].pod, PodState::Running { .. }));
+        let are_all_serving = serving == replicas as usize;
+        let pod = self.pod_name(chosen);
         let operator = self.operator();
-        if lost && recovers && !denies {
-            operator.finds_galera_lost();
-            operator.condition("Ready", "False", "GaleraNotReady", "Galera not ready");
-        } else if denies
-            && !lost
+
+        if has_no_primary && is_recovery_enabled && !is_galera_not_ready {
+            operator.report_galera_not_ready();
+            operator.set_condition("Ready", "False", "GaleraNotReady", "Galera not ready");
+        } else if is_galera_not_ready
+            && !has_no_primary
             && force.is_none()
             && operator.status["galeraRecovery"]["bootstrap"].is_null()
         {
-            // It reads positions, whole or not.
+            // The operator scales to 0 to read the positions, even if the cluster is healthy.
             self.scale_from_outside(0);
-        } else if lost && recovers && running {
+        } else if has_no_primary && is_recovery_enabled && are_all_running {
             operator.bootstrapped.push(chosen);
             operator.status["galeraRecovery"] =
-                json!({ "bootstrap": { "pod": pod, "time": SINCE } });
+                json!({ "bootstrap": { "pod": pod, "time": TRANSITION_TIME } });
             self.as_galera().kill(&[chosen]);
             self.as_galera().mark_safe(chosen);
             self.as_galera().bootstrap(chosen, true);
-        } else if let Some(other) = all
+        } else if let Some(other) = ordinals
             .clone()
-            .find(|ordinal| !self.as_galera().serves(*ordinal))
-            .filter(|_| denies && !lost && running)
+            .find(|ordinal| !self.as_galera().is_serving(*ordinal))
+            .filter(|_| is_galera_not_ready && !has_no_primary && are_all_running)
         {
             self.as_galera().kill(&[other]);
             self.as_galera().start(other);
-        } else if is_whole {
-            if force.is_some() && denies {
+        } else if are_all_serving {
+            if force.is_some() && is_galera_not_ready {
                 self.as_galera().mark_safe(chosen);
             }
             let operator = self.operator();
-            operator.condition("GaleraReady", "True", "GaleraReady", "Galera ready");
-            operator.condition("Ready", "True", "StatefulSetReady", "Running");
+            operator.set_condition("GaleraReady", "True", "GaleraReady", "Galera ready");
+            operator.set_condition("Ready", "True", "StatefulSetReady", "Running");
         }
     }
 
@@ -240,7 +252,7 @@ impl Cluster {
         match resource {
             "mariadbs" => vec![json!({
                 "apiVersion": format!("{}/v1alpha1", operator.group), "kind": "MariaDB",
-                "metadata": { "name": self.name, "namespace": self.namespace, "uid": UID, "generation": operator.generation, "creationTimestamp": SINCE },
+                "metadata": { "name": self.name, "namespace": self.namespace, "uid": MARIADB_UID, "generation": operator.generation, "creationTimestamp": TRANSITION_TIME },
                 "spec": operator.spec, "status": operator.status,
             })],
             "backups" => operator.backups.clone(),

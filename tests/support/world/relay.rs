@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::super::streams::Exec;
-use super::Shared;
-use super::backups::sum;
+use super::super::streams::FakeExec;
+use super::SharedWorld;
+use super::backups::sha256_hex;
 
-const DONE: &str = "kubectl-mariadb: done\n";
+const DONE_LINE: &str = "kubectl-mariadb: done\n";
 
 fn is_through_exec(script: &[String]) -> bool {
     script.iter().any(|line| line == "relay_route='exec'")
@@ -17,49 +17,57 @@ pub(super) fn is_relayed(script: &[String]) -> bool {
     script.iter().any(|line| line.starts_with("relay_route="))
 }
 
-pub(super) fn is_probe(script: &[String]) -> bool {
+pub(super) fn is_probe_script(script: &[String]) -> bool {
     script
         .last()
         .is_some_and(|call| call == "send_probe" || call == "accept_probe")
 }
 
-impl Shared {
-    pub(super) async fn answer_probe(&self, mut exec: Exec) {
-        if !self.peek().backups.is_port_blocked {
-            exec.stdout("kubectl-mariadb: probe connected\n").await;
+impl SharedWorld {
+    pub(super) async fn answer_probe(&self, mut exec: FakeExec) {
+        if !self.lock_quietly().backups.is_port_blocked {
+            exec.write_stdout("kubectl-mariadb: probe connected\n")
+                .await;
         }
-        exec.stdout(DONE).await;
+        exec.write_stdout(DONE_LINE).await;
         exec.exit(0).await;
     }
 
     /// Sends `data`, prints `report`, and ends the script.
     pub(super) async fn send_to_peer(
         &self,
-        mut exec: Exec,
+        mut exec: FakeExec,
         script: &[String],
         data: &str,
         report: &str,
     ) {
         if is_through_exec(script) {
-            let measures = format!("kubectl-mariadb: relayed {} {}\n", data.len(), sum(data));
-            exec.stdout(data).await;
-            exec.stderr(measures).await;
-            if exec.line().await.as_deref() != Some("received") {
+            let measures = format!(
+                "kubectl-mariadb: relayed {} {}\n",
+                data.len(),
+                sha256_hex(data)
+            );
+            exec.write_stdout(data).await;
+            exec.write_stderr(measures).await;
+            if exec.read_line().await.as_deref() != Some("received") {
                 return;
             }
-            exec.stderr(format!("{report}{DONE}")).await;
+            exec.write_stderr(format!("{report}{DONE_LINE}")).await;
         } else {
-            assert!(!self.peek().backups.is_port_blocked, "it cannot connect");
-            self.lock().backups.sent.push(data.to_owned());
-            exec.stdout(format!("{report}{DONE}")).await;
+            assert!(
+                !self.lock_quietly().backups.is_port_blocked,
+                "it cannot connect"
+            );
+            self.lock().backups.in_flight.push(data.to_owned());
+            exec.write_stdout(format!("{report}{DONE_LINE}")).await;
         }
         exec.exit(0).await;
     }
 
-    /// `None`: the sender has failed.
+    /// Receives the data that the peer sends, or returns `None` if the sender has failed.
     pub(super) async fn receive_from_peer(
         &self,
-        exec: &mut Exec,
+        exec: &mut FakeExec,
         script: &[String],
     ) -> Option<String> {
         if is_through_exec(script) {
@@ -69,17 +77,17 @@ impl Shared {
         let listens = |line: &String| line.contains("TCP4-LISTEN:4444,reuseaddr,range=");
         assert!(script.iter().any(listens), "any client could connect");
         loop {
-            if !self.peek().backups.sent.is_empty() {
-                return self.lock().backups.sent.pop();
+            if !self.lock_quietly().backups.in_flight.is_empty() {
+                return self.lock().backups.in_flight.pop();
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
 }
 
-/// The data of the tests fits into one chunk.
-async fn read_chunks(exec: &mut Exec) -> Option<String> {
-    let header = exec.line().await?;
+/// Reads the data that is relayed through the exec. In tests it fits into one chunk.
+async fn read_chunks(exec: &mut FakeExec) -> Option<String> {
+    let header = exec.read_line().await?;
     let Some(length) = header.strip_prefix("chunk ") else {
         return Some(String::new());
     };
@@ -87,9 +95,9 @@ async fn read_chunks(exec: &mut Exec) -> Option<String> {
 
     let mut text = String::new();
     while text.len() <= length {
-        text += &(exec.line().await? + "\n");
+        text += &(exec.read_line().await? + "\n");
     }
     let end = text.split_off(length);
-    assert_eq!(end, format!("end {length} {}\n", sum(&text)));
+    assert_eq!(end, format!("end {length} {}\n", sha256_hex(&text)));
     Some(text)
 }

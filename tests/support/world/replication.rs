@@ -1,40 +1,41 @@
-//! GTID replication as far as positions and threads go. A single server is a primary without replicas.
+//! A model of GTID replication's positions and threads. A single server is a primary without
+//! replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-mod orders;
+mod statements;
 
-/// The number of an error, and its text.
-pub type Failed = (u32, &'static str);
+/// A server error: its code and message.
+pub type SqlError = (u32, &'static str);
 
 /// Servers by StatefulSet ordinal.
-pub struct Replication {
-    servers: BTreeMap<u32, Server>,
-    /// What happens to a replica, once, while the primary becomes read-only.
-    pub behind: Option<Behind>,
+pub struct SimReplication {
+    servers: BTreeMap<u32, GtidServer>,
+    /// A replica that falls behind, once, while the primary becomes read-only.
+    pub lagging_replica: Option<LaggingReplica>,
     /// The highest number of servers that were writable at once.
-    pub most_writable: usize,
-    /// How long the last server that an operator promoted waited for a replica then.
-    pub waited_ms: Option<u64>,
+    pub max_writable_at_once: usize,
+    /// The semi-sync timeout that the server last promoted by an operator had at its promotion.
+    pub promotion_wait_ms: Option<u64>,
 }
 
-/// A replica that stops applying before the last that its primary writes.
-pub struct Behind {
+/// A replica that stops applying before its primary's last transactions.
+pub struct LaggingReplica {
     pub ordinal: u32,
-    /// Without one its thread was stopped by hand.
-    pub error: Option<Failed>,
+    /// The error that stops it; `None` if its thread was stopped by hand.
+    pub error: Option<SqlError>,
 }
 
-pub struct Server {
+pub struct GtidServer {
     pub server_id: u32,
-    pub running: bool,
+    pub is_running: bool,
     pub read_only: bool,
-    pub channel: Option<Channel>,
-    /// `rpl_semi_sync_master_timeout`; `None`: it has no such variable.
+    pub channel: Option<ReplicaChannel>,
+    /// `rpl_semi_sync_master_timeout`, or `None` if the server has no such variable.
     pub semi_sync_timeout_ms: Option<u64>,
     /// Last sequence of each (domain, server id) in the binary log.
     binlog: BTreeMap<(u32, u32), u64>,
-    /// What came from a source.
+    /// The last transaction applied from a source, by domain: server ID and sequence.
     applied: BTreeMap<u32, (u32, u64)>,
     /// The rows on its volume, by server id and sequence of the transaction that wrote each.
     rows: BTreeSet<(u32, u64)>,
@@ -42,50 +43,50 @@ pub struct Server {
 
 /// The source of a replica, and the state of its threads.
 #[derive(Clone)]
-pub struct Channel {
+pub struct ReplicaChannel {
     pub source: u32,
-    /// The host name by which it knows its source; `None`: the name of the pod.
+    /// The host name by which the replica knows its source; `None`: the name of the pod.
     pub host: Option<String>,
-    /// It has no account, or a wrong password.
-    pub refused: bool,
-    pub io: &'static str,
-    pub sql_running: bool,
+    /// The replica has no account, or a wrong password.
+    pub is_login_refused: bool,
+    pub io_state: &'static str,
+    pub is_sql_running: bool,
     pub io_error: Option<(u32, &'static str)>,
     pub sql_error: Option<(u32, &'static str)>,
-    /// NULL when a thread does not run.
+    /// `Seconds_Behind_Master`; `None` (NULL) when a thread is not running.
     pub lag_seconds: Option<u64>,
 }
 
-impl Channel {
-    fn of(source: u32) -> Self {
+impl ReplicaChannel {
+    fn from_source(source: u32) -> Self {
         Self {
             source,
             host: None,
-            refused: false,
-            io: "Yes",
-            sql_running: true,
+            is_login_refused: false,
+            io_state: "Yes",
+            is_sql_running: true,
             io_error: None,
             sql_error: None,
             lag_seconds: Some(0),
         }
     }
 
-    /// Whether a thread of it runs.
-    fn moves(&self) -> bool {
-        self.io != "No" || self.sql_running
+    /// Whether the I/O thread or the SQL thread is running.
+    fn has_running_thread(&self) -> bool {
+        self.io_state != "No" || self.is_sql_running
     }
 
-    /// Stopped by an error while applying.
+    /// Stops the SQL thread with this error.
     pub fn stop_applying(&mut self, code: u32, text: &'static str) {
-        self.sql_running = false;
+        self.is_sql_running = false;
         self.sql_error = Some((code, text));
         self.lag_seconds = None;
     }
 }
 
-impl Server {
+impl GtidServer {
     /// Domain, server id and sequence of the last transaction in the binary log.
-    fn newest(&self) -> Option<(u32, u32, u64)> {
+    fn last_logged_gtid(&self) -> Option<(u32, u32, u64)> {
         self.binlog
             .iter()
             .max_by_key(|(_, sequence)| **sequence)
@@ -93,25 +94,27 @@ impl Server {
     }
 }
 
-pub const fn server_id(ordinal: u32) -> u32 {
+pub const fn default_server_id(ordinal: u32) -> u32 {
     100 + ordinal
 }
 
-impl Replication {
-    /// The first is the primary; the others follow it.
+impl SimReplication {
+    /// Servers of which the first is the primary and the others replicate from it.
     pub fn healthy(ordinals: impl IntoIterator<Item = u32>) -> Self {
         let ordinals: Vec<u32> = ordinals.into_iter().collect();
         let first = ordinals.first().copied();
-        Self::led_by(first, ordinals)
+        Self::with_primary(first, ordinals)
     }
 
-    /// All others follow this one.
-    pub fn led_by(primary: Option<u32>, ordinals: Vec<u32>) -> Self {
+    /// Servers that all replicate from `primary`.
+    pub fn with_primary(primary: Option<u32>, ordinals: Vec<u32>) -> Self {
         let servers = ordinals.into_iter().map(|ordinal| {
-            let channel = primary.filter(|source| *source != ordinal).map(Channel::of);
-            let server = Server {
-                server_id: server_id(ordinal),
-                running: true,
+            let channel = primary
+                .filter(|source| *source != ordinal)
+                .map(ReplicaChannel::from_source);
+            let server = GtidServer {
+                server_id: default_server_id(ordinal),
+                is_running: true,
                 read_only: channel.is_some(),
                 channel,
                 semi_sync_timeout_ms: None,
@@ -122,11 +125,12 @@ impl Replication {
             (ordinal, server)
         });
         let servers = servers.collect();
+
         let mut replication = Self {
             servers,
-            behind: None,
-            most_writable: 0,
-            waited_ms: None,
+            lagging_replica: None,
+            max_writable_at_once: 0,
+            promotion_wait_ms: None,
         };
         if let Some(primary) = primary {
             replication.write(primary, 7);
@@ -134,65 +138,67 @@ impl Replication {
         replication
     }
 
-    pub fn server(&mut self, ordinal: u32) -> &mut Server {
+    pub fn server(&mut self, ordinal: u32) -> &mut GtidServer {
         self.servers
             .get_mut(&ordinal)
             .expect("a server of this cluster")
     }
 
-    pub fn takes_no_writes(&self) -> bool {
+    pub fn has_no_writable_server(&self) -> bool {
         self.servers
             .values()
-            .all(|server| server.read_only || !server.running)
+            .all(|server| server.read_only || !server.is_running)
     }
 
     pub fn server_id_of(&self, ordinal: u32) -> u32 {
         self.servers[&ordinal].server_id
     }
 
-    pub fn has(&self, ordinal: u32) -> bool {
+    pub fn has_server(&self, ordinal: u32) -> bool {
         self.servers.contains_key(&ordinal)
     }
 
-    pub fn runs(&self, ordinal: u32) -> bool {
+    pub fn is_running(&self, ordinal: u32) -> bool {
         self.servers
             .get(&ordinal)
-            .is_some_and(|server| server.running)
+            .is_some_and(|server| server.is_running)
     }
 
-    /// Whether it has a source.
-    pub fn follows(&self, ordinal: u32) -> bool {
+    /// Whether the server has a replication source.
+    pub fn has_source(&self, ordinal: u32) -> bool {
         self.servers[&ordinal].channel.is_some()
     }
 
-    /// It has a new volume, and the start program creates an empty database there.
-    pub fn wipe(&mut self, ordinal: u32) {
+    /// Gives a server a new volume, on which the start script creates an empty database.
+    pub fn wipe_volume(&mut self, ordinal: u32) {
         let server = self.server(ordinal);
-        (server.running, server.read_only, server.channel) = (false, true, None);
+        (server.is_running, server.read_only, server.channel) = (false, true, None);
         server.binlog.clear();
         server.applied.clear();
         server.rows.clear();
     }
 
-    /// A server on a copy of another one's data: its binary log begins anew.
-    pub fn clone_to(&mut self, donor: u32, ordinal: u32) {
-        // That of a primary begins where the copy ends, with the account that the replica had.
-        let own = self
+    /// Creates a server on a copy of the donor's data, with an empty binary log.
+    pub fn clone_from_donor(&mut self, donor: u32, ordinal: u32) {
+        // A copy of a primary replicates from where the copy ends, with the account that the
+        // replica had.
+        let previous_channel = self
             .servers
             .get(&ordinal)
             .and_then(|server| server.channel.clone())
-            .map(|own| Channel {
-                host: own.host,
-                refused: own.refused,
-                ..Channel::of(own.source)
+            .map(|previous| ReplicaChannel {
+                host: previous.host,
+                is_login_refused: previous.is_login_refused,
+                ..ReplicaChannel::from_source(previous.source)
             });
+
         let donor = &self.servers[&donor];
-        let newest = donor.newest().filter(|_| donor.channel.is_none());
-        let server = Server {
-            server_id: server_id(ordinal),
-            running: false,
+        let newest = donor.last_logged_gtid().filter(|_| donor.channel.is_none());
+        let server = GtidServer {
+            server_id: default_server_id(ordinal),
+            is_running: false,
             read_only: true,
-            channel: donor.channel.clone().or(own),
+            channel: donor.channel.clone().or(previous_channel),
             semi_sync_timeout_ms: donor.semi_sync_timeout_ms,
             rows: donor.rows.clone(),
             binlog: BTreeMap::new(),
@@ -204,76 +210,79 @@ impl Replication {
         self.servers.insert(ordinal, server);
     }
 
-    /// A server that does not run yet, on a copy of another one's data; whatever was there is gone.
-    pub fn copy(&mut self, ordinal: u32, of: u32) {
-        let Server {
+    /// Creates a stopped server on a full copy of the donor's data, binary log included, replacing
+    /// whatever was there.
+    pub fn restore_from_donor(&mut self, ordinal: u32, donor: u32) {
+        let GtidServer {
             binlog,
             applied,
             semi_sync_timeout_ms,
             ..
-        } = &self.servers[&of];
-        let (binlog, applied, semi_sync_timeout_ms) =
-            (binlog.clone(), applied.clone(), *semi_sync_timeout_ms);
-        let server_id = server_id(ordinal);
-        let copy = Server {
-            running: false,
+        } = &self.servers[&donor];
+        let binlog = binlog.clone();
+        let applied = applied.clone();
+        let semi_sync_timeout_ms = *semi_sync_timeout_ms;
+        let server_id = default_server_id(ordinal);
+        let copy = GtidServer {
+            is_running: false,
             server_id,
             read_only: false,
             channel: None,
             semi_sync_timeout_ms,
             binlog,
             applied,
-            rows: self.servers[&of].rows.clone(),
+            rows: self.servers[&donor].rows.clone(),
         };
         self.servers.insert(ordinal, copy);
     }
 
-    pub fn follow(&mut self, ordinal: u32, source: u32) {
-        self.server(ordinal).channel = Some(Channel::of(source));
+    pub fn set_source(&mut self, ordinal: u32, source: u32) {
+        self.server(ordinal).channel = Some(ReplicaChannel::from_source(source));
     }
 
     /// `STOP SLAVE SQL_THREAD`: events still arrive and are not applied.
-    pub fn stop_thread(&mut self, ordinal: u32) {
+    pub fn stop_sql_thread(&mut self, ordinal: u32) {
         let channel = self.server(ordinal).channel.as_mut().expect("a replica");
-        channel.sql_running = false;
+        channel.is_sql_running = false;
         channel.lag_seconds = None;
     }
 
     /// `START SLAVE SQL_THREAD`: what has arrived is applied.
-    pub fn start_thread(&mut self, ordinal: u32) {
-        let Channel { source, host, .. } =
+    pub fn start_sql_thread(&mut self, ordinal: u32) {
+        let ReplicaChannel { source, host, .. } =
             self.servers[&ordinal].channel.clone().expect("a replica");
-        let (binlog, newest) = (
-            self.servers[&source].binlog.clone(),
-            self.servers[&source].newest(),
-        );
+        let binlog = self.servers[&source].binlog.clone();
+        let newest = self.servers[&source].last_logged_gtid();
         let rows = self.servers[&source].rows.clone();
+
         let replica = self.server(ordinal);
         replica.rows.extend(rows);
         for (writer, sequence) in binlog {
             let own = replica.binlog.entry(writer).or_default();
             *own = sequence.max(*own);
         }
+
         replica
             .applied
             .extend(newest.map(|(domain, id, sequence)| (domain, (id, sequence))));
-        replica.channel = Some(Channel {
+        replica.channel = Some(ReplicaChannel {
             host,
-            ..Channel::of(source)
+            ..ReplicaChannel::from_source(source)
         });
     }
 
-    /// A server that starts takes what was written meanwhile, if its threads run.
+    /// Applies what was written while a server was down, if its threads are running.
     pub fn catch_up(&mut self, ordinal: u32) {
         let channel = self.servers[&ordinal].channel.as_ref();
         if channel.is_some_and(|channel| {
-            channel.io == "Yes" && channel.sql_running && channel.sql_error.is_none()
+            channel.io_state == "Yes" && channel.is_sql_running && channel.sql_error.is_none()
         }) {
-            self.start_thread(ordinal);
+            self.start_sql_thread(ordinal);
         }
     }
 
-    /// Transactions on one server, replicated to all that follow it with both threads running.
+    /// Commits transactions on one server and replicates them to all its replicas that have both
+    /// threads running.
     pub fn write(&mut self, ordinal: u32, transactions: u64) {
         let last = self.servers[&ordinal]
             .binlog
@@ -282,15 +291,17 @@ impl Replication {
             .map(|(_, sequence)| *sequence)
             .max();
         let sequence = last.unwrap_or(0) + transactions;
-        let id = server_id(ordinal);
+        let id = default_server_id(ordinal);
+
         let mut reached = BTreeSet::from([ordinal]);
-        while let Some(next) = self.follower_of(&reached) {
+        while let Some(next) = self.find_new_replica(&reached) {
             reached.insert(next);
             self.server(next).applied.insert(0, (id, sequence));
         }
+
         for server in reached {
             self.server(server).binlog.insert((0, id), sequence);
-            let rows = (0..transactions).map(|back| (id, sequence - back));
+            let rows = (0..transactions).map(|offset| (id, sequence - offset));
             self.server(server).rows.extend(rows);
         }
     }
@@ -300,20 +311,23 @@ impl Replication {
         &self.servers[&ordinal].rows
     }
 
-    fn follower_of(&self, sources: &BTreeSet<u32>) -> Option<u32> {
-        let follows = |server: &Server| {
-            server.running
+    fn find_new_replica(&self, sources: &BTreeSet<u32>) -> Option<u32> {
+        let is_replicating = |server: &GtidServer| {
+            server.is_running
                 && server.channel.as_ref().is_some_and(|channel| {
-                    channel.io == "Yes" && channel.sql_running && sources.contains(&channel.source)
+                    channel.io_state == "Yes"
+                        && channel.is_sql_running
+                        && sources.contains(&channel.source)
                 })
         };
         self.servers
             .iter()
-            .find(|(ordinal, server)| !sources.contains(ordinal) && follows(server))
+            .find(|(ordinal, server)| !sources.contains(ordinal) && is_replicating(server))
             .map(|(ordinal, _)| *ordinal)
     }
 
-    /// `gtid_binlog_pos`, `gtid_binlog_state`, `gtid_slave_pos`, `gtid_current_pos` and friends, as variables.
+    /// The server's GTID variables (`gtid_binlog_pos`, `gtid_binlog_state`, `gtid_slave_pos`,
+    /// `gtid_current_pos`), `read_only` and semi-sync timeout.
     pub fn variables(&self, ordinal: u32) -> BTreeMap<String, String> {
         let server = &self.servers[&ordinal];
         let gtid = |(domain, id, sequence): (u32, u32, u64)| format!("{domain}-{id}-{sequence}");
@@ -322,13 +336,14 @@ impl Replication {
             .iter()
             .map(|((domain, id), sequence)| gtid((*domain, *id, *sequence)))
             .collect();
-        let position = server.newest().map_or_else(String::new, gtid);
+        let position = server.last_logged_gtid().map_or_else(String::new, gtid);
         let applied: Vec<String> = server
             .applied
             .iter()
             .map(|(domain, (id, sequence))| gtid((*domain, *id, *sequence)))
             .collect();
         let read_only = if server.read_only { "ON" } else { "OFF" };
+
         [
             ("gtid_binlog_pos", position.clone()),
             ("gtid_binlog_state", state.join(",")),
@@ -346,20 +361,20 @@ impl Replication {
         .collect()
     }
 
-    /// Replicas that are connected to this server.
-    pub fn connected(&self, ordinal: u32) -> usize {
-        let connected = |server: &&Server| {
-            server.running
+    /// The number of replicas that are connected to this server.
+    pub fn connected_replica_count(&self, ordinal: u32) -> usize {
+        let is_connected = |server: &&GtidServer| {
+            server.is_running
                 && server
                     .channel
                     .as_ref()
-                    .is_some_and(|channel| channel.source == ordinal && channel.io == "Yes")
+                    .is_some_and(|channel| channel.source == ordinal && channel.io_state == "Yes")
         };
-        self.servers.values().filter(connected).count()
+        self.servers.values().filter(is_connected).count()
     }
 
     /// The row of `SHOW ALL SLAVES STATUS`, if the server follows another: column names and values.
-    pub fn channel_row(
+    pub fn slave_status_row(
         &self,
         ordinal: u32,
         host: impl Fn(u32) -> String,
@@ -370,15 +385,17 @@ impl Replication {
         let error = |error: Option<(u32, &str)>| {
             error.map_or((0, String::new()), |(code, text)| (code, text.to_owned()))
         };
-        let ((io_code, io_text), (sql_code, sql_text)) =
-            (error(channel.io_error), error(channel.sql_error));
+        let (io_code, io_text) = error(channel.io_error);
+        let (sql_code, sql_text) = error(channel.sql_error);
+
         // What was received stays until it is applied.
-        let of = if channel.io == "Yes" || !channel.sql_running {
+        let position_owner = if channel.io_state == "Yes" || !channel.is_sql_running {
             channel.source
         } else {
             ordinal
         };
-        let io_position = self.variables(of)["gtid_binlog_pos"].clone();
+        let io_position = self.variables(position_owner)["gtid_binlog_pos"].clone();
+
         Some(vec![
             ("Connection_name", String::new()),
             (
@@ -386,10 +403,10 @@ impl Replication {
                 channel.host.clone().unwrap_or_else(|| host(channel.source)),
             ),
             ("Master_Port", "3306".to_owned()),
-            ("Slave_IO_Running", channel.io.to_owned()),
+            ("Slave_IO_Running", channel.io_state.to_owned()),
             (
                 "Slave_SQL_Running",
-                if channel.sql_running { "Yes" } else { "No" }.to_owned(),
+                if channel.is_sql_running { "Yes" } else { "No" }.to_owned(),
             ),
             (
                 "Seconds_Behind_Master",
@@ -399,7 +416,10 @@ impl Replication {
             ("Last_IO_Error", io_text),
             ("Last_SQL_Errno", sql_code.to_string()),
             ("Last_SQL_Error", sql_text),
-            ("Master_Server_Id", server_id(channel.source).to_string()),
+            (
+                "Master_Server_Id",
+                default_server_id(channel.source).to_string(),
+            ),
             ("Using_Gtid", "Slave_Pos".to_owned()),
             ("Gtid_IO_Pos", io_position),
             ("SQL_Delay", "0".to_owned()),

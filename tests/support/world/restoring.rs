@@ -2,29 +2,37 @@
 
 use serde_json::{Value, json};
 
-use super::super::server::{Answer, Request};
-use super::backups::sum;
-use super::{Asked, Engine, Pod, World};
+use super::super::server::{FakeResponse, Request};
+use super::backups::sha256_hex;
+use super::{ApiCall, ClusterEngine, PodState, World};
 
-/// `None`: something else is asked.
-pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Option<Answer> {
+/// Handles the requests for VolumeSnapshots and for the PVCs of a restore. Returns `None` for other
+/// requests.
+pub(super) fn handle_restore_request(
+    world: &mut World,
+    api_call: &ApiCall,
+    request: &Request,
+) -> Option<FakeResponse> {
     let mut body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-    let name = asked
+    let name = api_call
         .name
         .as_deref()
         .or(body["metadata"]["name"].as_str())?
         .to_owned();
-    let is_snapshot = asked.resource == "volumesnapshots";
-    let objects = match asked.resource.as_str() {
+    let is_snapshot = api_call.resource == "volumesnapshots";
+    let objects = match api_call.resource.as_str() {
         "volumesnapshots" => &mut world.backups.snapshots,
         "persistentvolumeclaims" if name.contains("-restore-") || name.contains("-before-") => {
-            &mut world.backups.claims
+            &mut world.backups.restore_claims
         }
         _ => return None,
     };
-    Some(match (asked.verb, objects.get_mut(&name)) {
-        ("create", Some(_)) => Answer::error(409, format!("\"{name}\" already exists")),
-        ("create" | "delete", _) if request.query("dryRun").is_some() => Answer::Json(body),
+
+    Some(match (api_call.verb, objects.get_mut(&name)) {
+        ("create", Some(_)) => FakeResponse::error(409, format!("\"{name}\" already exists")),
+        ("create" | "delete", _) if request.query_param("dryRun").is_some() => {
+            FakeResponse::Json(body)
+        }
         ("create", None) => {
             body["metadata"]["uid"] = json!(format!("uid-{name}"));
             if is_snapshot {
@@ -45,37 +53,36 @@ pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Opt
                     .map_or(ready, |message| json!({"error": {"message": message}}));
             }
             objects.insert(name, body.clone());
-            Answer::Json(body)
+            FakeResponse::Json(body)
         }
-        (_, None) => Answer::error(404, format!("\"{name}\" not found")),
-        ("delete", _) => Answer::Json(objects.remove(&name)?),
+        (_, None) => FakeResponse::error(404, format!("\"{name}\" not found")),
+        ("delete", _) => FakeResponse::Json(objects.remove(&name)?),
         ("patch", Some(object)) => {
             json_patch::merge(object, &body);
-            Answer::Json(object.clone())
+            FakeResponse::Json(object.clone())
         }
-        (_, Some(object)) => Answer::Json(object.clone()),
+        (_, Some(object)) => FakeResponse::Json(object.clone()),
     })
 }
 
 impl World {
-    /// The ordinal of the Job `db-1-store`. No server may run.
-    fn stopped(&mut self, set: &str, job: &str) -> u32 {
+    /// The ordinal in a Job's name, such as `db-1-store`. Asserts that the cluster has no pod.
+    fn stopped_member_ordinal(&mut self, set: &str, job: &str) -> u32 {
         assert!(
             self.cluster(set)
                 .members
                 .values()
-                .all(|member| member.pod == Pod::Absent),
+                .all(|member| member.pod == PodState::Absent),
             "a server may run"
         );
         job.rsplit('-').nth(1).unwrap().parse().unwrap()
     }
 
-    pub(super) fn archive(&mut self, set: &str, job: &str, file: &str) -> String {
-        let (ordinal, text) = (
-            self.stopped(set, job),
-            self.cluster(set).databases.hold.clone(),
-        );
-        let (sum, size) = (sum(&text), text.len());
+    pub(super) fn archive_datadir(&mut self, set: &str, job: &str, file: &str) -> String {
+        let ordinal = self.stopped_member_ordinal(set, job);
+        let text = self.cluster(set).databases.content.clone();
+        let sum = sha256_hex(&text);
+        let size = text.len();
         self.backups
             .archives
             .insert((ordinal, file.to_owned()), text);
@@ -84,8 +91,8 @@ impl World {
         )
     }
 
-    pub(super) fn replace(&mut self, set: &str, job: &str, file: &str, script: &str) {
-        let ordinal = self.stopped(set, job);
+    pub(super) fn replace_datadir(&mut self, set: &str, job: &str, file: &str, script: &str) {
+        let ordinal = self.stopped_member_ordinal(set, job);
         let archived = self
             .backups
             .archives
@@ -97,10 +104,15 @@ impl World {
             self.cluster(set).members.len(),
             "not all data is archived"
         );
-        self.backups.replaced.insert(ordinal);
-        self.cluster(set).databases.hold = self.backups.drill.clone().expect("a staged backup");
-        if let Engine::Galera(galera) = &mut self.cluster(set).engine {
-            galera.replace(
+
+        self.backups.replaced_ordinals.insert(ordinal);
+        self.cluster(set).databases.content = self
+            .backups
+            .temporary_server_data
+            .clone()
+            .expect("a staged backup");
+        if let ClusterEngine::Galera(galera) = &mut self.cluster(set).engine {
+            galera.replace_datadir(
                 ordinal,
                 script
                     .split_once("grastate='")

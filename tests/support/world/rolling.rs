@@ -1,67 +1,79 @@
-//! Pod templates and the pods that run them: revisions, the partition, images and the versions of the servers in them.
+//! Pod templates and the pods that run them: revisions, the partition, images and the versions of
+//! the servers in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{Cluster, Engine, Pod};
+use super::{ClusterEngine, PodState, SimCluster};
 
-/// What of a set's templates is kept.
+/// The revisions of a StatefulSet's pod template, and the faults of a rollout.
 #[derive(Clone, Default)]
-pub struct Rolling {
-    /// Images of the revisions, the oldest first; before the first change: none, the set's own.
+pub struct RolloutState {
+    /// The image of each revision, oldest first. Empty before the first change, when the
+    /// StatefulSet's own image applies.
     revisions: Vec<String>,
-    /// `status.currentRevision`.
-    current: usize,
-    /// Of which revision each pod was made; the first where nothing is said.
-    made: BTreeMap<u32, usize>,
-    /// Images that no node can get.
-    pub broken: BTreeSet<String>,
-    /// Images with which a server never gets beyond its start.
-    pub stuck: BTreeSet<String>,
+    /// The index of `status.currentRevision`.
+    current_index: usize,
+    /// The revision index of each pod; 0 for pods that are not listed.
+    pod_revisions: BTreeMap<u32, usize>,
+    /// Images that no node can pull.
+    pub unpullable_images: BTreeSet<String>,
+    /// Images with which a server crash-loops at its start.
+    pub crashing_images: BTreeSet<String>,
     /// Members that do not join after their next start.
-    pub lost: BTreeSet<u32>,
+    pub failing_joiners: BTreeSet<u32>,
     /// Members whose server does not stop within the grace period of its pod, and is killed.
-    pub outstay: BTreeSet<u32>,
-    /// How far they are with that.
-    going: BTreeMap<u32, Going>,
-    /// Members whose pod came after the one before had outstayed its grace period.
-    late: BTreeSet<u32>,
+    pub slow_shutdowns: BTreeSet<u32>,
+    /// How far each slow shutdown has progressed.
+    shutdown_phases: BTreeMap<u32, ShutdownPhase>,
+    /// Members whose pod was created after the previous one had exceeded its grace period.
+    recreated_late: BTreeSet<u32>,
     /// The update strategy is `OnDelete`: no pod is held back, and none is replaced.
-    pub on_delete: bool,
-    /// The type of the update strategy is written out, and nothing else: the API server adds no `rollingUpdate` then.
-    pub bare: bool,
-    /// Of which version the system tables of a member are.
-    tables: BTreeMap<u32, String>,
-    /// How often tables were converted.
-    pub conversions: u32,
+    pub is_on_delete: bool,
+    /// Only the type of the update strategy is set, so the API server adds no `rollingUpdate`.
+    pub is_strategy_type_only: bool,
+    /// The version of each member's system tables.
+    system_table_versions: BTreeMap<u32, String>,
+    /// How often system tables were upgraded.
+    pub table_upgrade_count: u32,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Going {
+enum ShutdownPhase {
     Stopping,
     Killed,
-    /// Two reads show that: the program may discard one, because another request of the same check was late.
+    /// Makes two reads show the killed container: the program may discard one, because another
+    /// request of the same check was late.
     StillThere,
 }
 
-impl Cluster {
-    /// One more step of a pod that is being deleted. Returns whether it still exists.
-    pub(super) fn lingers(&mut self, ordinal: u32) -> bool {
-        if !self.rolling.outstay.contains(&ordinal) {
-            self.rolling.late.remove(&ordinal);
+impl SimCluster {
+    /// Advances a terminating pod by one step. Returns whether it still exists.
+    pub(super) fn advance_termination(&mut self, ordinal: u32) -> bool {
+        if !self.rollout.slow_shutdowns.contains(&ordinal) {
+            self.rollout.recreated_late.remove(&ordinal);
             return false;
         }
-        match self.rolling.going.get(&ordinal) {
-            None => self.rolling.going.insert(ordinal, Going::Stopping),
-            Some(Going::Stopping) => {
+
+        match self.rollout.shutdown_phases.get(&ordinal) {
+            None => self
+                .rollout
+                .shutdown_phases
+                .insert(ordinal, ShutdownPhase::Stopping),
+            Some(ShutdownPhase::Stopping) => {
                 self.engine.kill(ordinal);
-                self.rolling.going.insert(ordinal, Going::Killed)
+                self.rollout
+                    .shutdown_phases
+                    .insert(ordinal, ShutdownPhase::Killed)
             }
-            Some(Going::Killed) => self.rolling.going.insert(ordinal, Going::StillThere),
-            Some(Going::StillThere) => {
-                self.rolling.late.insert(ordinal);
-                self.rolling.going.remove(&ordinal);
+            Some(ShutdownPhase::Killed) => self
+                .rollout
+                .shutdown_phases
+                .insert(ordinal, ShutdownPhase::StillThere),
+            Some(ShutdownPhase::StillThere) => {
+                self.rollout.recreated_late.insert(ordinal);
+                self.rollout.shutdown_phases.remove(&ordinal);
                 return false;
             }
         };
@@ -70,60 +82,65 @@ impl Cluster {
 
     pub(super) fn is_killed(&self, ordinal: u32) -> bool {
         matches!(
-            self.rolling.going.get(&ordinal),
-            Some(Going::Killed | Going::StillThere)
+            self.rollout.shutdown_phases.get(&ordinal),
+            Some(ShutdownPhase::Killed | ShutdownPhase::StillThere)
         )
     }
 
-    /// When the pod of an ordinal was made: one after the first comes when the one before is gone.
-    pub(super) fn pod_created(&self, ordinal: u32) -> &'static str {
-        match self.members[&ordinal].remade {
-            0 => super::objects::CREATED,
-            _ if self.rolling.late.contains(&ordinal) => "2026-01-02T04:00:01Z",
+    /// The creation time of an ordinal's pod. A replacement is created when its predecessor is
+    /// gone.
+    pub(super) fn pod_creation_time(&self, ordinal: u32) -> &'static str {
+        match self.members[&ordinal].pod_recreations {
+            0 => super::objects::CREATION_TIME,
+            _ if self.rollout.recreated_late.contains(&ordinal) => "2026-01-02T04:00:01Z",
             _ => "2026-01-02T03:59:33Z",
         }
     }
 
-    /// The place of the template's image among the revisions.
-    fn newest(&self) -> usize {
+    /// The revision index of the template's current image.
+    fn update_revision_index(&self) -> usize {
         let known = self
-            .rolling
+            .rollout
             .revisions
             .iter()
             .position(|image| *image == self.image);
-        known.unwrap_or(self.rolling.revisions.len())
+        known.unwrap_or(self.rollout.revisions.len())
     }
 
-    fn revision(&self, index: usize) -> String {
+    fn revision_name(&self, index: usize) -> String {
         format!("{}-{}", self.name, index + 1)
     }
 
     pub fn current_revision(&self) -> String {
-        self.revision(self.rolling.current)
+        self.revision_name(self.rollout.current_index)
     }
 
     pub fn update_revision(&self) -> String {
-        self.revision(self.newest())
+        self.revision_name(self.update_revision_index())
     }
 
     pub fn revision_of(&self, ordinal: u32) -> String {
-        self.revision(self.made(ordinal))
+        self.revision_name(self.pod_revision_index(ordinal))
     }
 
-    fn made(&self, ordinal: u32) -> usize {
-        self.rolling.made.get(&ordinal).copied().unwrap_or(0)
+    fn pod_revision_index(&self, ordinal: u32) -> usize {
+        self.rollout
+            .pod_revisions
+            .get(&ordinal)
+            .copied()
+            .unwrap_or(0)
     }
 
     pub fn image_of(&self, ordinal: u32) -> String {
-        self.rolling
+        self.rollout
             .revisions
-            .get(self.made(ordinal))
+            .get(self.pod_revision_index(ordinal))
             .unwrap_or(&self.image)
             .clone()
     }
 
-    /// The version of the server in an image: what its tag says, or what all run from the beginning.
-    pub fn version_in(&self, image: &str) -> String {
+    /// The server version in an image: that of its tag, or else the cluster's initial version.
+    pub fn version_of_image(&self, image: &str) -> String {
         let tag = image.rsplit_once(':').map_or("", |(_, tag)| tag);
         if tag.matches('.').count() == 2 {
             tag.to_owned()
@@ -133,44 +150,44 @@ impl Cluster {
     }
 
     pub fn version_of(&self, ordinal: u32) -> String {
-        self.version_in(&self.image_of(ordinal))
+        self.version_of_image(&self.image_of(ordinal))
     }
 
-    pub fn tables_of(&self, ordinal: u32) -> String {
-        self.rolling
-            .tables
+    pub fn system_table_version(&self, ordinal: u32) -> String {
+        self.rollout
+            .system_table_versions
             .get(&ordinal)
             .unwrap_or(&self.version)
             .clone()
     }
 
-    pub fn convert_tables(&mut self, ordinal: u32) {
+    pub fn upgrade_system_tables(&mut self, ordinal: u32) {
         let version = self.version_of(ordinal);
-        self.rolling.tables.insert(ordinal, version);
-        self.rolling.conversions += 1;
+        self.rollout.system_table_versions.insert(ordinal, version);
+        self.rollout.table_upgrade_count += 1;
     }
 
-    /// Every pod, by what it runs.
-    pub fn images(&self) -> Vec<String> {
+    /// The image of every pod, by ordinal.
+    pub fn pod_images(&self) -> Vec<String> {
         self.members
             .keys()
             .map(|ordinal| self.image_of(*ordinal))
             .collect()
     }
 
-    /// Another client, or a patch, sets another image.
+    /// Sets the template's image, as another client or a patch would.
     pub fn set_image(&mut self, image: &str) {
-        if self.rolling.revisions.is_empty() {
-            self.rolling.revisions.push(self.image.clone());
+        if self.rollout.revisions.is_empty() {
+            self.rollout.revisions.push(self.image.clone());
         }
         image.clone_into(&mut self.image);
-        let newest = self.newest();
-        if newest == self.rolling.revisions.len() {
-            self.rolling.revisions.push(image.to_owned());
+        let newest = self.update_revision_index();
+        if newest == self.rollout.revisions.len() {
+            self.rollout.revisions.push(image.to_owned());
         }
     }
 
-    /// Takes what a patched spec says of image and partition.
+    /// Takes over the image and the partition from a patched spec.
     pub(super) fn patch_rollout(&mut self, spec: &Value) {
         let image = super::habits::server_image(&mut spec.clone())
             .as_str()
@@ -181,100 +198,113 @@ impl Cluster {
         }
         let rolling = &spec["updateStrategy"]["rollingUpdate"];
         self.partition = u32::try_from(rolling["partition"].as_u64().unwrap_or(0)).unwrap();
-        self.rolling.bare = rolling.is_null();
+        self.rollout.is_strategy_type_only = rolling.is_null();
     }
 
-    /// A pod is made: below the partition of the current revision, else of the newest. Its container, if its server starts.
-    pub(super) fn make(&mut self, ordinal: u32) {
-        let held = !self.rolling.on_delete && ordinal < self.controller.start + self.partition;
-        let index = if held {
-            self.rolling.current
+    /// Assigns a new pod its revision: the current one below the partition, otherwise the update
+    /// revision.
+    pub(super) fn assign_revision(&mut self, ordinal: u32) {
+        let is_below_partition =
+            !self.rollout.is_on_delete && ordinal < self.controller.first_ordinal + self.partition;
+        let index = if is_below_partition {
+            self.rollout.current_index
         } else {
-            self.newest()
+            self.update_revision_index()
         };
-        self.rolling.made.insert(ordinal, index);
+        self.rollout.pod_revisions.insert(ordinal, index);
     }
 
-    /// How a pod that was made comes up; `None`: its server starts.
-    pub(super) fn comes_up(&self, ordinal: u32) -> Option<Pod> {
+    /// The state in which a new pod is stuck because of its image, or `None` if its server starts.
+    pub(super) fn startup_failure(&self, ordinal: u32) -> Option<PodState> {
         let image = self.image_of(ordinal);
-        if self.rolling.broken.contains(&image) {
-            return Some(Pod::Waiting {
+        if self.rollout.unpullable_images.contains(&image) {
+            return Some(PodState::Waiting {
                 reason: "ImagePullBackOff",
                 message: "Back-off pulling image",
             });
         }
-        self.rolling.stuck.contains(&image).then_some(Pod::Waiting {
-            reason: "CrashLoopBackOff",
-            message: "back-off 10s restarting failed container",
-        })
+        self.rollout
+            .crashing_images
+            .contains(&image)
+            .then_some(PodState::Waiting {
+                reason: "CrashLoopBackOff",
+                message: "back-off 10s restarting failed container",
+            })
     }
 
-    /// From the highest ordinal down to the partition: the first pod that is not of the newest revision leaves, unless one
-    /// above it is not Ready yet.
-    pub(super) fn roll(&mut self) {
-        if self.rolling.on_delete {
+    /// Advances the rolling update. From the highest ordinal down to the partition, it terminates
+    /// the first pod that is not of the update revision, unless one above it is not Ready yet.
+    pub(super) fn advance_rollout(&mut self) {
+        if self.rollout.is_on_delete {
             return;
         }
-        let newest = self.newest();
-        let (start, end) = (self.controller.start, self.controller.start + self.replicas);
+
+        let newest = self.update_revision_index();
+        let start = self.controller.first_ordinal;
+        let end = self.controller.first_ordinal + self.replicas;
         for ordinal in (start + self.partition.min(self.replicas)..end).rev() {
             if self
                 .members
                 .get(&ordinal)
-                .is_none_or(|member| member.pod == Pod::Absent)
+                .is_none_or(|member| member.pod == PodState::Absent)
             {
                 return;
             }
-            if self.made(ordinal) != newest {
-                self.leave(ordinal);
+            if self.pod_revision_index(ordinal) != newest {
+                self.terminate_pod(ordinal);
                 return;
             }
-            if self.members[&ordinal].pod != (Pod::Running { ready: true })
-                || self.is_leaving(ordinal)
+            if self.members[&ordinal].pod != (PodState::Running { ready: true })
+                || self.is_terminating(ordinal)
             {
                 return;
             }
         }
-        if (start..end).all(|ordinal| self.made(ordinal) == newest) {
-            self.rolling.current = newest;
+
+        if (start..end).all(|ordinal| self.pod_revision_index(ordinal) == newest) {
+            self.rollout.current_index = newest;
         }
     }
 
     /// `spec.updateStrategy`, as the API server has it.
     pub(super) fn update_strategy(&self) -> Value {
-        if self.rolling.on_delete {
+        if self.rollout.is_on_delete {
             json!({ "type": "OnDelete" })
-        } else if self.rolling.bare {
+        } else if self.rollout.is_strategy_type_only {
             json!({ "type": "RollingUpdate" })
         } else {
             json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": self.partition } })
         }
     }
 
-    /// What mariadb-operator makes of its object: image, strategy and partition arrive in one change of the set.
-    pub(super) fn pass_on(&mut self, spec: &Value) -> bool {
+    /// Applies the image, strategy and partition of the `MariaDB` spec to the StatefulSet in one
+    /// change, as mariadb-operator does. Returns whether anything changed.
+    pub(super) fn apply_operator_spec(&mut self, spec: &Value) -> bool {
         let strategy = &spec["updateStrategy"];
-        let on_delete = strategy["type"] != "RollingUpdate";
+        let is_on_delete = strategy["type"] != "RollingUpdate";
         let partition = strategy["rollingUpdate"]["partition"]
             .as_u64()
-            .filter(|_| !on_delete)
+            .filter(|_| !is_on_delete)
             .unwrap_or(0);
         let partition = u32::try_from(partition).unwrap();
         let image = spec["image"].as_str().unwrap();
-        if (self.image.as_str(), self.rolling.on_delete, self.partition)
-            == (image, on_delete, partition)
+        if (
+            self.image.as_str(),
+            self.rollout.is_on_delete,
+            self.partition,
+        ) == (image, is_on_delete, partition)
         {
             return false;
         }
+
         self.set_image(image);
-        (self.rolling.on_delete, self.partition) = (on_delete, partition);
-        let stale = self
+        (self.rollout.is_on_delete, self.partition) = (is_on_delete, partition);
+        let has_outdated_pods = self
             .members
             .keys()
-            .any(|ordinal| self.made(*ordinal) != self.newest());
+            .any(|ordinal| self.pod_revision_index(*ordinal) != self.update_revision_index());
         assert!(
-            !(on_delete && stale),
+            !(is_on_delete && has_outdated_pods),
             "the operator would replace pods in its own order"
         );
         self.controller.generation += 1;
@@ -282,17 +312,19 @@ impl Cluster {
     }
 
     pub(super) fn start_server(&mut self, ordinal: u32) {
-        if matches!(&self.engine, Engine::Gtid(replication) if !replication.has(ordinal)) {
+        if matches!(&self.engine, ClusterEngine::Gtid(replication) if !replication.has_server(ordinal))
+        {
             return self.start_replica(ordinal);
         }
+
         self.engine.start(ordinal);
-        let opens = self.members[&ordinal].starts_read_only == Some(false);
-        if let Engine::Gtid(replication) = &mut self.engine {
+        let starts_writable = self.members[&ordinal].starts_read_only == Some(false);
+        if let ClusterEngine::Gtid(replication) = &mut self.engine {
             // As its configuration says; if that is not visible, the server starts read-only.
-            replication.server(ordinal).read_only = !opens;
+            replication.server(ordinal).read_only = !starts_writable;
             replication.catch_up(ordinal);
         }
-        if self.rolling.lost.remove(&ordinal) {
+        if self.rollout.failing_joiners.remove(&ordinal) {
             self.as_galera().disconnect(ordinal);
         }
     }

@@ -3,80 +3,92 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use bed::testing::shape::mix::Program;
-use kubectl_mariadb::observe::probe::MARK;
+use bed::testing::shape::mix::StartCommand;
+use kubectl_mariadb::internal::observe::SECTION_MARK;
 use serde_json::json;
 
-use super::replication::server_id;
-use super::{Cluster, Engine, Sql};
+use super::replication::default_server_id;
+use super::{ClusterEngine, SimCluster, SqlBehavior};
 
-/// One sample of the pod with this ordinal; `given` is the password that the script got, if any.
-pub fn of(cluster: &Cluster, ordinal: u32, given: &str) -> String {
-    sample(cluster, ordinal, Some(given))
+/// Renders one sample of the pod with this ordinal; `password` is the one that the script was
+/// given, if any.
+pub fn sample_pod(cluster: &SimCluster, ordinal: u32, password: &str) -> String {
+    render_sample(cluster, ordinal, Some(password))
 }
 
-/// The files alone, as a helper pod finds them.
-pub fn at_rest(cluster: &Cluster, ordinal: u32) -> String {
-    sample(cluster, ordinal, None)
+/// Renders a sample of the files alone, as a helper pod finds them.
+pub fn sample_files(cluster: &SimCluster, ordinal: u32) -> String {
+    render_sample(cluster, ordinal, None)
 }
 
-fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
+fn render_sample(cluster: &SimCluster, ordinal: u32, password: Option<&str>) -> String {
     let mut text = String::new();
-    let mut section = |name: &str, body: &str| writeln!(text, "\n{MARK} {name}\n{body}").unwrap();
+    let mut section =
+        |name: &str, body: &str| writeln!(text, "\n{SECTION_MARK} {name}\n{body}").unwrap();
     let member = &cluster.members[&ordinal];
-    let process = match (cluster.engine.runs(ordinal), &cluster.engine) {
-        _ if given.is_none() => String::new(),
+    let process = match (cluster.engine.is_running(ordinal), &cluster.engine) {
+        _ if password.is_none() => String::new(),
         (false, _) => String::new(),
-        (true, Engine::Galera(_)) => "17 S\nlisten 0CEA\nlisten 11D7\n".to_owned(),
-        (true, Engine::Gtid(_)) => "17 S\nlisten 0CEA\n".to_owned(),
+        (true, ClusterEngine::Galera(_)) => "17 S\nlisten 0CEA\nlisten 11D7\n".to_owned(),
+        (true, ClusterEngine::Gtid(_)) => "17 S\nlisten 0CEA\n".to_owned(),
     };
-    let deaf = !process.is_empty()
+    let ignores_signals = !process.is_empty()
         && cluster
             .habits
             .as_ref()
-            .is_some_and(|habits| habits.mix.program == Program::Deaf);
-    section("process", &(process + if deaf { "deaf\n" } else { "" }));
-    let empty = cluster.volumes.empty.contains(&ordinal);
+            .is_some_and(|habits| habits.mix.program == StartCommand::IgnoresSignals);
+    section(
+        "process",
+        &(process + if ignores_signals { "deaf\n" } else { "" }),
+    );
+
+    let is_empty = cluster.volumes.empty_ordinals.contains(&ordinal);
     let datadir = cluster.datadir();
     section(
         "datadir",
-        &format!("{datadir}\n{}", if empty { "empty" } else { "initialised" }),
+        &format!(
+            "{datadir}\n{}",
+            if is_empty { "empty" } else { "initialised" }
+        ),
     );
     section("markers", &member.markers.join("\n"));
+
     let mut file = |name: &str, content: Option<String>| match content {
         Some(content) => section(&format!("{name} present"), &content),
         None => section(&format!("{name} absent"), ""),
     };
     match &cluster.engine {
-        _ if empty => ["grastate.dat", "gvwstate.dat"]
-            .into_iter()
-            .for_each(|name| file(name, None)),
-        Engine::Galera(galera) => {
+        _ if is_empty => {
+            file("grastate.dat", None);
+            file("gvwstate.dat", None);
+        }
+        ClusterEngine::Galera(galera) => {
             file(
                 "grastate.dat",
                 Some(
                     member
-                        .grastate
-                        .map_or_else(|| galera.grastate(ordinal), str::to_owned),
+                        .grastate_override
+                        .map_or_else(|| galera.grastate_file(ordinal), str::to_owned),
                 ),
             );
-            file("gvwstate.dat", galera.gvwstate(ordinal));
+            file("gvwstate.dat", galera.gvwstate_file(ordinal));
         }
-        Engine::Gtid(_) => {
+        ClusterEngine::Gtid(_) => {
             file("grastate.dat", None);
             file("gvwstate.dat", None);
         }
     }
     file(
         "mariadb_upgrade_info",
-        Some(format!("{}-MariaDB", cluster.tables_of(ordinal))),
+        Some(format!("{}-MariaDB", cluster.system_table_version(ordinal))),
     );
-    if let (Engine::Gtid(replication), None, false) =
-        (&cluster.engine, given, empty || member.killed)
+
+    if let (ClusterEngine::Gtid(replication), None, false) =
+        (&cluster.engine, password, is_empty || member.was_killed)
     {
         section(
             "follows",
-            if replication.follows(ordinal) {
+            if replication.has_source(ordinal) {
                 "yes"
             } else {
                 ""
@@ -90,12 +102,13 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
             ),
         );
     }
-    // Of a volume that grew the file system grows with it.
+
+    // The file system grows with its volume, unless that is still pending.
     let total = 1_000_000
-        * if cluster.volumes.growing.contains(&ordinal) {
+        * if cluster.volumes.pending_resizes.contains(&ordinal) {
             1
         } else {
-            cluster.volumes.size(ordinal).1
+            cluster.volumes.size_gi(ordinal).1
         };
     let used = member.used_percent * total / 100;
     section(
@@ -106,8 +119,9 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
             member.used_percent
         ),
     );
-    if given.is_some() {
-        // Data in a folder of its volume.
+
+    if password.is_some() {
+        // The data directory may be a folder within its volume.
         section(
             "mount",
             datadir
@@ -117,11 +131,12 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
     }
     section("size", &format!("{used}\t{datadir}"));
     section("switches", &member.switches.join("\n"));
-    if let (Some(read_only), Some(_)) = (member.starts_read_only, given) {
+    if let (Some(read_only), Some(_)) = (member.starts_read_only, password) {
         section("read-only", if read_only { "on" } else { "off" });
     }
-    let (sql, end) = match given {
-        Some(given) => asked(cluster, ordinal, given),
+
+    let (sql, end) = match password {
+        Some(password) => sql_sections(cluster, ordinal, password),
         None => (None, ("sql-end none".to_owned(), String::new())),
     };
     if let Some(sql) = sql {
@@ -132,50 +147,59 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
     text
 }
 
-/// The client's output, and the section behind it.
-fn asked(cluster: &Cluster, ordinal: u32, given: &str) -> (Option<String>, (String, String)) {
-    let how = if given.is_empty() { "" } else { "given" };
-    let refused = |words: &str| {
+/// The SQL client's output, and the name and body of the section that follows it.
+fn sql_sections(
+    cluster: &SimCluster,
+    ordinal: u32,
+    password: &str,
+) -> (Option<String>, (String, String)) {
+    let login_source = if password.is_empty() { "" } else { "given" };
+    let refused = |message: &str| {
         (
             Some(String::new()),
-            (format!("sql-end {how}"), format!("{words}\nexit 1")),
+            (
+                format!("sql-end {login_source}"),
+                format!("{message}\nexit 1"),
+            ),
         )
     };
-    if !cluster.engine.runs(ordinal) {
+
+    if !cluster.engine.is_running(ordinal) {
         return refused(
             "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)",
         );
     }
     match &cluster.members[&ordinal].sql {
-        Sql::Wants(password) if *password != given => {
-            let using = if given.is_empty() { "NO" } else { "YES" };
+        SqlBehavior::RequiresPassword(required) if *required != password => {
+            let using = if password.is_empty() { "NO" } else { "YES" };
             refused(&format!(
                 "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: {using})"
             ))
         }
-        Sql::Answers | Sql::Wants(_) => (
-            Some(answers(cluster, ordinal)),
+        SqlBehavior::Responds | SqlBehavior::RequiresPassword(_) => (
+            Some(render_query_results(cluster, ordinal)),
             ("sql-end client".to_owned(), "exit 0".to_owned()),
         ),
-        Sql::Refuses(words) => refused(words),
-        Sql::Unresponsive => (
+        SqlBehavior::Refuses(message) => refused(message),
+        SqlBehavior::Unresponsive => (
             Some(String::new()),
             ("sql-end client".to_owned(), "exit 124".to_owned()),
         ),
-        Sql::NoClient => (None, ("sql-end noclient".to_owned(), String::new())),
+        SqlBehavior::NoClient => (None, ("sql-end noclient".to_owned(), String::new())),
     }
 }
 
-fn answers(cluster: &Cluster, ordinal: u32) -> String {
+fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
     let member = &cluster.members[&ordinal];
-    let pod = cluster.pod(ordinal);
+    let pod = cluster.pod_name(ordinal);
     let id = match &cluster.engine {
-        Engine::Gtid(replication) => replication.server_id_of(ordinal),
-        Engine::Galera(_) => server_id(ordinal),
+        ClusterEngine::Gtid(replication) => replication.server_id_of(ordinal),
+        ClusterEngine::Galera(_) => default_server_id(ordinal),
     };
     let id = id.to_string();
     let version = format!("{}-MariaDB-log", cluster.version_of(ordinal));
-    let mut variables = named([
+
+    let mut variables = string_map([
         ("gtid_domain_id", "0"),
         ("gtid_strict_mode", "ON"),
         ("hostname", &pod),
@@ -189,13 +213,14 @@ fn answers(cluster: &Cluster, ordinal: u32) -> String {
         ("wsrep_on", "OFF"),
         ("wsrep_provider", "none"),
     ]);
-    let mut status = named([("threads_connected", "3"), ("slaves_connected", "0")]);
+    let mut status = string_map([("threads_connected", "3"), ("slaves_connected", "0")]);
     status.insert("uptime".to_owned(), member.uptime.to_string());
-    let host = |ordinal: u32| cluster.host(ordinal);
-    let mut tail = String::new();
+    let host = |ordinal: u32| cluster.pod_host(ordinal);
+    let mut view_result = String::new();
+
     match &cluster.engine {
-        Engine::Galera(galera) => {
-            variables.extend(named([
+        ClusterEngine::Galera(galera) => {
+            variables.extend(string_map([
                 ("read_only", "OFF"),
                 ("gtid_binlog_pos", ""),
                 ("gtid_binlog_state", ""),
@@ -212,70 +237,81 @@ fn answers(cluster: &Cluster, ordinal: u32) -> String {
                     "gcache.size = 128M; pc.recovery = true; pc.weight = 1; ",
                 ),
             ]));
-            status
-                .extend(galera.status(ordinal, |ordinal| format!("{}:3306", cluster.ip(ordinal))));
-            let rows = galera
-                .table(ordinal)
-                .into_iter()
-                .map(|(other, gcomm, history)| {
-                    vec![
-                        ("node_uuid", gcomm.to_string()),
-                        ("cluster_uuid", history.to_string()),
-                        ("node_name", cluster.pod(other)),
-                        (
-                            "node_incoming_address",
-                            format!("{}:3306", cluster.ip(other)),
-                        ),
-                    ]
-                });
-            tail = result_set("view", rows.collect());
+            status.extend(galera.status(ordinal, |ordinal| {
+                format!("{}:3306", cluster.pod_ip(ordinal))
+            }));
+            let rows =
+                galera
+                    .cluster_members_table(ordinal)
+                    .into_iter()
+                    .map(|(other, gcomm, history)| {
+                        vec![
+                            ("node_uuid", gcomm.to_string()),
+                            ("cluster_uuid", history.to_string()),
+                            ("node_name", cluster.pod_name(other)),
+                            (
+                                "node_incoming_address",
+                                format!("{}:3306", cluster.pod_ip(other)),
+                            ),
+                        ]
+                    });
+            view_result = render_result_set("view", rows.collect());
         }
-        Engine::Gtid(replication) => {
+        ClusterEngine::Gtid(replication) => {
             variables.extend(replication.variables(ordinal));
             status.insert(
                 "slaves_connected".to_owned(),
-                replication.connected(ordinal).to_string(),
+                replication.connected_replica_count(ordinal).to_string(),
             );
         }
     }
+
     let channels = match &cluster.engine {
-        Engine::Gtid(replication) => replication.channel_row(ordinal, host).into_iter().collect(),
-        Engine::Galera(_) => Vec::new(),
+        ClusterEngine::Gtid(replication) => replication
+            .slave_status_row(ordinal, host)
+            .into_iter()
+            .collect(),
+        ClusterEngine::Galera(_) => Vec::new(),
     };
+
     let object =
         |values: &BTreeMap<String, String>| vec![vec![("json", json!(values).to_string())]];
     [
-        result_set("variables", object(&variables)),
-        result_set("status", object(&status)),
-        result_set("replicas", channels),
-        tail,
-        result_set("end", vec![vec![("sentinel", "end".to_owned())]]),
+        render_result_set("variables", object(&variables)),
+        render_result_set("status", object(&status)),
+        render_result_set("replicas", channels),
+        view_result,
+        render_result_set("end", vec![vec![("sentinel", "end".to_owned())]]),
     ]
     .concat()
 }
 
-fn named<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
+fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     pairs
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }
 
-/// As `mariadb --batch` prints it, with its name before it; nothing for no rows.
-fn result_set(name: &str, rows: Vec<Vec<(&str, String)>>) -> String {
-    let mut text = format!("{MARK}\n{name}\n");
+/// Renders a result set as `mariadb --batch` prints it, preceded by its name. Without rows it has
+/// no header.
+fn render_result_set(name: &str, rows: Vec<Vec<(&str, String)>>) -> String {
+    let mut text = format!("{SECTION_MARK}\n{name}\n");
     if let Some(first) = rows.first() {
         let header: Vec<&str> = first.iter().map(|(column, _)| *column).collect();
         writeln!(text, "{}", header.join("\t")).unwrap();
     }
     for row in rows {
-        let values: Vec<String> = row.iter().map(|(_, value)| escaped(value)).collect();
+        let values: Vec<String> = row
+            .iter()
+            .map(|(_, value)| escape_batch_value(value))
+            .collect();
         writeln!(text, "{}", values.join("\t")).unwrap();
     }
     text
 }
 
-fn escaped(value: &str) -> String {
+fn escape_batch_value(value: &str) -> String {
     value
         .replace('\\', "\\\\")
         .replace('\t', "\\t")

@@ -1,31 +1,31 @@
-//! How mariadb-operator adds replicas to a cluster: a backup, its data in a new volume, one pod more, and a replica that follows.
-//! One step per read, as 25.10.4 does it.
+//! How mariadb-operator adds replicas to a cluster: a backup, its data in a new volume, one pod
+//! more, and a replica that follows. One step per read, as 25.10.4 does it.
 
 use serde_json::{Value, json};
 
-use super::volumes::claim;
-use super::{Cluster, Engine, Pod};
+use super::volumes::standalone_claim;
+use super::{ClusterEngine, PodState, SimCluster};
 
-/// The progress of the operator.
+/// The phase of the operator's scale-out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Scaling {
+pub enum ScaleOutPhase {
     #[default]
-    Rests,
-    BacksUp,
-    /// As the backup before, seen for a while.
-    Restores,
-    Grows,
-    Configures,
+    Idle,
+    BackingUp,
+    /// The backup has ended, and is restored into the new volume next.
+    Restoring,
+    AddingPod,
+    ConfiguringReplica,
 }
 
-impl Cluster {
-    /// The same, managed by an operator that can copy the data for new replicas.
-    pub fn seeding(self) -> Self {
-        let mut cluster = self.operated();
+impl SimCluster {
+    /// Puts the cluster under an operator that can copy the data for new replicas.
+    pub fn with_seeding_operator(self) -> Self {
+        let mut cluster = self.with_active_operator();
         let operator = cluster.operator();
         operator.spec["replication"]["replica"] =
             json!({ "bootstrapFrom": { "physicalBackupTemplateRef": { "name": "db-model" } } });
-        operator.condition(
+        operator.set_condition(
             "ReplicationConfigured",
             "True",
             "ReplicationConfigured",
@@ -34,7 +34,7 @@ impl Cluster {
         cluster
     }
 
-    fn temporary(&self) -> String {
+    fn scale_out_backup_name(&self) -> String {
         format!("{}-pb-scaleout", self.name)
     }
 
@@ -43,62 +43,74 @@ impl Cluster {
         (0..self.replicas).all(|ordinal| {
             self.members
                 .get(&ordinal)
-                .is_some_and(|it| it.pod == Pod::Running { ready: true })
+                .is_some_and(|item| item.pod == PodState::Running { ready: true })
         })
     }
 
-    /// One step for a replicating cluster.
+    /// Advances the operator by one step for a replication cluster.
     pub(super) fn tick_replicas(&mut self) {
         let operator = self.operator();
         if operator.spec["suspend"] == true {
-            operator.condition("Ready", "False", "Suspended", "Suspended");
+            operator.set_condition("Ready", "False", "Suspended", "Suspended");
             return;
         }
+
         let replicas = u32::try_from(operator.spec["replicas"].as_u64().unwrap()).unwrap();
-        let (ready, grows) = (self.is_ready(), replicas > self.replicas);
-        let fewer = replicas < self.replicas;
-        match self.operator().scaling {
-            Scaling::Configures if fewer => self.scaled(),
-            Scaling::Configures => self.configure(),
-            Scaling::Rests if grows => self.begin_to_grow(replicas),
-            Scaling::Rests => {
-                let says = if ready {
+        let ready = self.is_ready();
+        let needs_more = replicas > self.replicas;
+        let needs_fewer = replicas < self.replicas;
+
+        match self.operator().scale_out_phase {
+            ScaleOutPhase::ConfiguringReplica if needs_fewer => self.finish_scale_out(),
+            ScaleOutPhase::ConfiguringReplica => self.configure_new_replica(),
+            ScaleOutPhase::Idle if needs_more => self.begin_scale_out(replicas),
+            ScaleOutPhase::Idle => {
+                let ready_condition = if ready {
                     ("True", "StatefulSetReady", "Running")
                 } else {
                     ("False", "StatefulSetNotReady", "Not ready")
                 };
                 let operator = self.operator();
-                operator.condition("Ready", says.0, says.1, says.2);
-                // Also where nothing was scaled at all.
-                if operator.denies("ScaledOut") {
-                    operator.condition("ScaledOut", "True", "ScaledOut", "Scaled out");
+                operator.set_condition(
+                    "Ready",
+                    ready_condition.0,
+                    ready_condition.1,
+                    ready_condition.2,
+                );
+                // The operator sets this even if nothing was scaled.
+                if operator.is_condition_false("ScaledOut") {
+                    operator.set_condition("ScaledOut", "True", "ScaledOut", "Scaled out");
                 }
                 if replicas < self.replicas {
                     self.scale_from_outside(replicas);
                 }
             }
-            _ if !grows => self.scaled(),
-            Scaling::BacksUp => self.back_up(),
-            Scaling::Restores => self.restore(),
-            Scaling::Grows => {
-                self.operator().scaling = Scaling::Configures;
+            _ if !needs_more => self.finish_scale_out(),
+            ScaleOutPhase::BackingUp => self.finish_backup(),
+            ScaleOutPhase::Restoring => self.restore_new_volume(),
+            ScaleOutPhase::AddingPod => {
+                self.operator().scale_out_phase = ScaleOutPhase::ConfiguringReplica;
                 self.scale_from_outside(replicas);
             }
         }
     }
 
     /// The old and the new primary, if the primary is to move.
-    fn is_to_be_moved(&self) -> Option<(u32, u32)> {
-        let operator = self.operator.as_ref().filter(|operator| operator.acts)?;
+    fn pending_switchover(&self) -> Option<(u32, u32)> {
+        let operator = self
+            .operator
+            .as_ref()
+            .filter(|operator| operator.is_active)?;
         let index = |value: &Value| value.as_u64().map(|index| u32::try_from(index).unwrap());
         let wanted = index(&operator.spec["replication"]["primary"]["podIndex"])?;
         let current = index(&operator.status["currentPrimaryPodIndex"])?;
         (wanted != current).then_some((current, wanted))
     }
 
-    /// Its Service for writers follows in a later pass, for which no test waits.
+    /// Performs the operator's pending switchover. Its Service for writers would follow in a later
+    /// pass, for which no test waits.
     pub(super) fn move_primary(&mut self) {
-        let Some((from, to)) = self.is_to_be_moved() else {
+        let Some((from, to)) = self.pending_switchover() else {
             return;
         };
         let others: Vec<u32> = self
@@ -107,81 +119,99 @@ impl Cluster {
             .copied()
             .filter(|ordinal| *ordinal != to)
             .collect();
+
         let replication = self.as_replication();
-        replication.waited_ms = replication.server(to).semi_sync_timeout_ms;
+        replication.promotion_wait_ms = replication.server(to).semi_sync_timeout_ms;
         replication.server(from).read_only = true;
         replication.server(to).channel = None;
         replication.server(to).read_only = false;
         for ordinal in others {
-            replication.follow(ordinal, to);
+            replication.set_source(ordinal, to);
         }
-        let pod = self.pod(to);
+
+        let pod = self.pod_name(to);
         let operator = self.operator();
         operator.status["currentPrimaryPodIndex"] = json!(to);
         operator.status["currentPrimary"] = json!(pod);
     }
 
-    fn begin_to_grow(&mut self, replicas: u32) {
+    fn begin_scale_out(&mut self, replicas: u32) {
         assert_eq!(
             replicas,
             self.replicas + 1,
             "under writes the first of several would stop with 1062"
         );
-        let (ready, next, name) = (self.is_ready(), self.replicas, self.temporary());
-        let stale = self
+
+        let ready = self.is_ready();
+        let next = self.replicas;
+        let name = self.scale_out_backup_name();
+        let has_stale_claim = self
             .members
             .get(&next)
             .is_some_and(|member| member.has_claim);
         let operator = self.operator();
-        let closed = [
+        let gates = [
             "Updated",
             "ReplicationConfigured",
             "PrimarySwitched",
             "StorageResized",
         ];
-        let closed = closed.into_iter().find(|name| operator.denies(name));
+        let failed_gate = gates
+            .into_iter()
+            .find(|name| operator.is_condition_false(name));
         assert!(
-            ready && closed.is_none(),
-            "the set would grow without a copy: ready {ready}, {closed:?}"
+            ready && failed_gate.is_none(),
+            "the set would grow without a copy: ready {ready}, {failed_gate:?}"
         );
-        if stale || operator.spec["replication"]["replica"]["bootstrapFrom"].is_null() {
+
+        if has_stale_claim || operator.spec["replication"]["replica"]["bootstrapFrom"].is_null() {
             let message = "Scale out error: storage PVCs already exist";
-            operator.condition("ScaledOut", "False", "ScaleOutError", message);
-            operator.condition("Ready", "False", "ScaleOutError", message);
+            operator.set_condition("ScaledOut", "False", "ScaleOutError", message);
+            operator.set_condition("Ready", "False", "ScaleOutError", message);
             return;
         }
-        operator.condition("ScaledOut", "False", "ScalingOut", "Scaling out");
-        operator.condition("Ready", "False", "ScalingOut", "Scaling out");
+
+        operator.set_condition("ScaledOut", "False", "ScalingOut", "Scaling out");
+        operator.set_condition("Ready", "False", "ScalingOut", "Scaling out");
         operator.status["scaleOutInitialIndex"] = json!(next);
-        operator
-            .physical_backups
-            .push(backup(&name, "False", "JobRunning", "Running"));
-        operator.scaling = Scaling::BacksUp;
+        operator.physical_backups.push(physical_backup_object(
+            &name,
+            "False",
+            "JobRunning",
+            "Running",
+        ));
+        operator.scale_out_phase = ScaleOutPhase::BackingUp;
     }
 
-    fn back_up(&mut self) {
-        let (name, left) = (
-            self.temporary(),
+    fn finish_backup(&mut self) {
+        let (name, has_leftover_claim) = (
+            self.scale_out_backup_name(),
             self.volumes
-                .others
+                .other_claims
                 .iter()
-                .any(|it| it["metadata"]["name"] == self.temporary()),
+                .any(|item| item["metadata"]["name"] == self.scale_out_backup_name()),
         );
-        assert!(!left, "its node has no room for the backup's claim");
-        self.volumes.others.push(claim(&name, &json!({})));
+        assert!(
+            !has_leftover_claim,
+            "its node has no room for the backup's claim"
+        );
+
+        self.volumes
+            .other_claims
+            .push(standalone_claim(&name, &json!({})));
         let operator = self.operator();
         let fails = operator.backup_fails;
-        // A failed one is Complete, too.
+        // A failed backup has the condition Complete, too.
         let (reason, message) = if fails {
             ("JobFailed", "Failed")
         } else {
             ("JobComplete", "Success")
         };
-        operator.physical_backups = vec![backup(&name, "True", reason, message)];
-        operator.scaling = Scaling::Restores;
+        operator.physical_backups = vec![physical_backup_object(&name, "True", reason, message)];
+        operator.scale_out_phase = ScaleOutPhase::Restoring;
     }
 
-    fn restore(&mut self) {
+    fn restore_new_volume(&mut self) {
         if self.operator().backup_fails {
             return;
         }
@@ -189,35 +219,34 @@ impl Cluster {
         if self.members.contains_key(&next) {
             let member = self.member(next);
             assert!(!member.has_claim, "it is asked before it begins");
-            (member.has_claim, member.claims_remade) = (true, member.claims_remade + 1);
+            (member.has_claim, member.claim_recreations) = (true, member.claim_recreations + 1);
         } else {
             self.add_member(next);
         }
-        self.as_replication().copy(next, 1);
-        self.operator().scaling = Scaling::Grows;
+        self.as_replication().restore_from_donor(next, 1);
+        self.operator().scale_out_phase = ScaleOutPhase::AddingPod;
     }
 
-    fn configure(&mut self) {
-        let (newest, primary) = (
-            self.replicas - 1,
-            self.operator().status["currentPrimaryPodIndex"]
-                .as_u64()
-                .unwrap(),
-        );
+    fn configure_new_replica(&mut self) {
+        let newest = self.replicas - 1;
+        let primary = self.operator().status["currentPrimaryPodIndex"]
+            .as_u64()
+            .unwrap();
         let primary = u32::try_from(primary).unwrap();
-        if !self.engine.runs(newest) {
+
+        if !self.engine.is_running(newest) {
             return;
         }
-        if let Engine::Gtid(replication) = &mut self.engine {
+        if let ClusterEngine::Gtid(replication) = &mut self.engine {
             replication.server(newest).read_only = true;
-            replication.follow(newest, primary);
-            replication.start_thread(newest);
+            replication.set_source(newest, primary);
+            replication.start_sql_thread(newest);
         }
-        self.scaled();
+        self.finish_scale_out();
     }
 
-    /// The scale-out has ended, or was cancelled.
-    fn scaled(&mut self) {
+    /// Ends the scale-out, whether it was completed or cancelled.
+    fn finish_scale_out(&mut self) {
         let operator = self.operator();
         operator
             .status
@@ -225,17 +254,17 @@ impl Cluster {
             .unwrap()
             .remove("scaleOutInitialIndex");
         operator.physical_backups.clear();
-        operator.condition("ScaledOut", "True", "ScaledOut", "Scaled out");
-        operator.scaling = Scaling::Rests;
+        operator.set_condition("ScaledOut", "True", "ScaledOut", "Scaled out");
+        operator.scale_out_phase = ScaleOutPhase::Idle;
     }
 }
 
-fn backup(name: &str, holds: &str, reason: &str, message: &str) -> Value {
+fn physical_backup_object(name: &str, status: &str, reason: &str, message: &str) -> Value {
     json!({
         "metadata": { "name": name, "namespace": "shop", "uid": format!("uid-{name}"), "creationTimestamp": "2026-01-02T03:05:00Z" },
         "spec": { "mariaDbRef": { "name": "db" } },
         "status": { "conditions": [
-            { "type": "Complete", "status": holds, "reason": reason, "message": message, "lastTransitionTime": "2026-01-02T03:05:00Z" },
+            { "type": "Complete", "status": status, "reason": reason, "message": message, "lastTransitionTime": "2026-01-02T03:05:00Z" },
         ] },
     })
 }

@@ -4,29 +4,29 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::super::server::{Answer, Request};
+use super::super::server::{FakeResponse, Request};
 use super::World;
-use super::answers::Asked;
+use super::responses::ApiCall;
 
-const LABEL: &str = "kubectl-mariadb/backup-schedule";
+const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
 /// The PVC that a schedule may create.
-const CLAIM: &str = "nightly";
+const SCHEDULE_CLAIM_NAME: &str = "nightly";
 
 #[derive(Default)]
-pub struct Schedules {
-    /// By resource and name.
+pub struct ScheduleObjects {
+    /// The objects by resource and name.
     objects: BTreeMap<(String, String), Value>,
     pub jobs_fail: bool,
 }
 
-impl Schedules {
+impl ScheduleObjects {
     pub fn names(&self) -> Vec<String> {
         let keys = self.objects.keys();
         keys.map(|(resource, name)| format!("{resource}/{name}"))
             .collect()
     }
 
-    pub fn all(&self, resource: &str) -> Vec<Value> {
+    pub fn objects_of(&self, resource: &str) -> Vec<Value> {
         let of_resource = self.objects.iter().filter(|(key, _)| key.0 == resource);
         of_resource.map(|(_, object)| object.clone()).collect()
     }
@@ -52,34 +52,38 @@ impl Schedules {
     }
 }
 
-/// `None`: the request is about something else.
-pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Option<Answer> {
+/// Handles the requests for the objects of a schedule. Returns `None` for other requests.
+pub(super) fn handle_schedule_request(
+    world: &mut World,
+    api_call: &ApiCall,
+    request: &Request,
+) -> Option<FakeResponse> {
     let schedules = &mut world.schedules;
     let mut body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-    let name = asked
+    let name = api_call
         .name
         .as_deref()
         .or(body["metadata"]["name"].as_str())?;
-    let key = (asked.resource.clone(), name.to_owned());
-    let is_real = request.query("dryRun").is_none();
+    let key = (api_call.resource.clone(), name.to_owned());
+    let is_real = request.query_param("dryRun").is_none();
 
-    if asked.verb == "create" {
-        let is_claim = asked.resource == "persistentvolumeclaims" && name == CLAIM;
-        if !is_claim && body["metadata"]["labels"][LABEL].is_null() {
+    if api_call.verb == "create" {
+        let is_claim = api_call.resource == "persistentvolumeclaims" && name == SCHEDULE_CLAIM_NAME;
+        if !is_claim && body["metadata"]["labels"][SCHEDULE_LABEL].is_null() {
             return None;
         }
         body["metadata"]["uid"] = json!(format!("uid-{}-{}", key.0, key.1));
-        if asked.resource == "jobs" {
+        if api_call.resource == "jobs" {
             schedules.end_job(&mut body);
         }
         if is_real {
             schedules.objects.insert(key, body.clone());
         }
-        return Some(Answer::Json(body));
+        return Some(FakeResponse::Json(body));
     }
 
     let mut object = schedules.objects.get(&key)?.clone();
-    match asked.verb {
+    match api_call.verb {
         "patch" if is_real => {
             let operations: json_patch::Patch = serde_json::from_value(body).unwrap();
             json_patch::patch(&mut object, &operations).unwrap();
@@ -88,5 +92,5 @@ pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Opt
         "delete" if is_real => drop(schedules.objects.remove(&key)),
         _ => {}
     }
-    Some(Answer::Json(object))
+    Some(FakeResponse::Json(object))
 }

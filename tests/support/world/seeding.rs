@@ -4,44 +4,45 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::super::server::{Answer, Request};
-use super::super::streams::Exec;
-use super::{Cluster, Engine, Member, Pod, Shared};
+use super::super::server::{FakeResponse, Request};
+use super::super::streams::FakeExec;
+use super::{ClusterEngine, PodState, SharedWorld, SimCluster, SimMember};
 
-/// How far a new replica's volume is, and what goes wrong.
+/// The progress of seeding new replicas, and the faults that affect it.
 #[derive(Clone, Default)]
-pub struct Seeding {
+pub struct SeedingState {
     /// Annotations of claims that were created, by ordinal.
-    pub made: BTreeMap<u32, Value>,
-    /// The ordinals that got their replication source, and the donor of each copy.
-    pub follows: Vec<u32>,
-    pub given: BTreeMap<u32, u32>,
-    /// The sources of servers before they were promoted, where they have kept them.
-    pub kept: BTreeMap<u32, String>,
+    pub claim_annotations: BTreeMap<u32, Value>,
+    /// The ordinals that have received their replication source.
+    pub received_source: Vec<u32>,
+    /// The donor of the copy that each ordinal has received.
+    pub donor_by_ordinal: BTreeMap<u32, u32>,
+    /// The `master.info` that servers saved before they were promoted.
+    pub saved_master_info: BTreeMap<u32, String>,
     /// Replicas with a complete copy beside their data, the operation that made it, and the donor.
-    pub copies: BTreeMap<u32, (String, u32)>,
+    pub staged_copies: BTreeMap<u32, (String, u32)>,
     /// Pods whose objects a finalizer keeps.
-    pub parked: BTreeSet<u32>,
-    /// The donor has no such program.
-    pub no_backup: bool,
-    /// New servers have the server_id of another one.
-    pub twins: bool,
-    /// New servers stop with this error.
-    pub error: Option<(u32, &'static str)>,
-    /// The configuration does not start them read-only.
-    pub open: bool,
+    pub parked_pods: BTreeSet<u32>,
+    /// The donor's container has no mariadb-backup.
+    pub lacks_mariadb_backup: bool,
+    /// New servers get the `server_id` of their donor.
+    pub duplicates_server_id: bool,
+    /// The SQL thread of new servers stops with this error.
+    pub apply_error: Option<(u32, &'static str)>,
+    /// The configuration starts new servers writable.
+    pub starts_writable: bool,
     /// The ordinals from whose pods the replication account cannot log in.
     pub denied_clients: BTreeSet<u32>,
     /// Replicas verify certificates, which name the pods in this domain only.
     pub certified_domain: Option<&'static str>,
 }
 
-/// The replication password of the donor. It must never be seen anywhere.
-pub const SECRET: &str = "never-to-be-seen";
+/// The donor's replication password, which must never appear in any output.
+pub const REPLICATION_PASSWORD: &str = "never-to-be-seen";
 
-impl Cluster {
+impl SimCluster {
     /// Creates a PVC.
-    pub(super) fn make_claim(&mut self, object: &Value, request: &Request) -> Answer {
+    pub(super) fn create_claim(&mut self, object: &Value, request: &Request) -> FakeResponse {
         let name = object["metadata"]["name"].as_str().unwrap();
         let ordinal: u32 = name.rsplit('-').next().unwrap().parse().unwrap();
         if self
@@ -49,106 +50,114 @@ impl Cluster {
             .get(&ordinal)
             .is_some_and(|member| member.has_claim)
         {
-            return Answer::error(
+            return FakeResponse::error(
                 409,
                 format!("persistentvolumeclaims \"{name}\" already exists"),
             );
         }
+
         assert_eq!(
             object["metadata"]["labels"]["app"],
             self.name.as_str(),
             "the set would not use it"
         );
-        let donors = self
+        let donor_size = self
             .members
             .keys()
-            .map(|ordinal| self.volumes.size(*ordinal).0)
+            .map(|ordinal| self.volumes.size_gi(*ordinal).0)
             .max()
             .unwrap();
         assert_eq!(
             object["spec"]["resources"]["requests"]["storage"],
-            format!("{donors}Gi"),
+            format!("{donor_size}Gi"),
             "as large as the donor's"
         );
-        if request.query("dryRun").is_some() {
-            return Answer::Json(object.clone());
+
+        if request.query_param("dryRun").is_some() {
+            return FakeResponse::Json(object.clone());
         }
-        self.volumes.sizes.insert(ordinal, (donors, donors));
+
+        self.volumes.sizes.insert(ordinal, (donor_size, donor_size));
         self.seeding
-            .made
+            .claim_annotations
             .insert(ordinal, object["metadata"]["annotations"].clone());
-        let remade = self
+        let recreations = self
             .members
             .get(&ordinal)
-            .map_or(0, |member| member.claims_remade + 1);
+            .map_or(0, |member| member.claim_recreations + 1);
         self.members.insert(
             ordinal,
-            Member {
-                pod: Pod::Absent,
-                claims_remade: remade,
-                ..Member::new(ordinal)
+            SimMember {
+                pod: PodState::Absent,
+                claim_recreations: recreations,
+                ..SimMember::new(ordinal)
             },
         );
-        self.seeding.given.remove(&ordinal);
+        self.seeding.donor_by_ordinal.remove(&ordinal);
+
         let stored = self
             .claims()
             .into_iter()
             .find(|claim| claim["metadata"]["name"] == name);
-        Answer::Json(stored.unwrap())
+        FakeResponse::Json(stored.unwrap())
     }
 
-    /// A server starts on what it was given, and catches up.
+    /// Starts a new replica on the copy that it received, and lets it catch up.
     pub(super) fn start_replica(&mut self, ordinal: u32) {
         let donor = *self
             .seeding
-            .given
+            .donor_by_ordinal
             .get(&ordinal)
             .expect("a replica starts from nothing");
-        self.as_replication().clone_to(donor, ordinal);
-        if self.seeding.twins {
-            self.as_replication().server(ordinal).server_id = super::replication::server_id(donor);
+        self.as_replication().clone_from_donor(donor, ordinal);
+        if self.seeding.duplicates_server_id {
+            self.as_replication().server(ordinal).server_id =
+                super::replication::default_server_id(donor);
         }
-        self.as_replication().server(ordinal).running = true;
-        self.as_replication().start_thread(ordinal);
-        let (open, error) = (self.seeding.open, self.seeding.error);
+        self.as_replication().server(ordinal).is_running = true;
+        self.as_replication().start_sql_thread(ordinal);
+
+        let starts_writable = self.seeding.starts_writable;
+        let apply_error = self.seeding.apply_error;
         let server = self.as_replication().server(ordinal);
-        server.read_only = !open;
-        if let (Some((code, text)), Some(channel)) = (error, server.channel.as_mut()) {
+        server.read_only = !starts_writable;
+        if let (Some((code, text)), Some(channel)) = (apply_error, server.channel.as_mut()) {
             channel.stop_applying(code, text);
         }
     }
 }
 
-impl Cluster {
-    /// What a Job does with the copy for a replica, and what it says then.
-    pub(super) fn renew(&mut self, ordinal: u32, task: &str, mark: &str) -> &'static str {
+impl SimCluster {
+    /// Simulates the Job that stages, installs or discards the copy for a replica, and returns its
+    /// log.
+    pub(super) fn run_copy_task(&mut self, ordinal: u32, task: &str, mark: &str) -> &'static str {
         match task {
             "copy" => {
-                let donor = self.seeding.given[&ordinal];
+                let donor = self.seeding.donor_by_ordinal[&ordinal];
                 self.seeding
-                    .copies
+                    .staged_copies
                     .insert(ordinal, (mark.to_owned(), donor));
                 "kubectl-mariadb: finished\n"
             }
             "place" => {
                 assert!(
-                    !self.engine.runs(ordinal),
+                    !self.engine.is_running(ordinal),
                     "a server runs on the data that is replaced"
                 );
-                if let Some((made_by, donor)) = self.seeding.copies.remove(&ordinal) {
+                if let Some((made_by, donor)) = self.seeding.staged_copies.remove(&ordinal) {
                     assert_eq!(made_by, mark, "the copy of another operation");
-                    self.as_replication().clone_to(donor, ordinal);
+                    self.as_replication().clone_from_donor(donor, ordinal);
                 }
                 "kubectl-mariadb: finished\n"
             }
             _ => {
-                self.seeding.copies.remove(&ordinal);
+                self.seeding.staged_copies.remove(&ordinal);
                 "kubectl-mariadb: finished\n"
             }
         }
     }
 
-    /// Changes the finalizers of a pod.
+    /// Applies a JSON patch to the finalizers and the `role` label of a pod.
     pub(super) fn patch_pod(
         &mut self,
         name: &str,
@@ -158,19 +167,19 @@ impl Cluster {
         let ordinal = *self
             .members
             .keys()
-            .find(|ordinal| self.pod(**ordinal) == name)?;
+            .find(|ordinal| self.pod_name(**ordinal) == name)?;
         let mut object = self.pod_object(ordinal)?;
-        super::controller::apply(&mut object, operations)?;
+        super::controller::apply_json_patch(&mut object, operations)?;
         if !dry_run {
             let role = object["metadata"]["labels"]["role"].as_str();
             self.member(ordinal).role = role.map(str::to_owned);
-            let parks = object["metadata"]["finalizers"]
+            let has_finalizers = object["metadata"]["finalizers"]
                 .as_array()
                 .is_some_and(|names| !names.is_empty());
-            if parks {
-                self.seeding.parked.insert(ordinal)
+            if has_finalizers {
+                self.seeding.parked_pods.insert(ordinal)
             } else {
-                self.seeding.parked.remove(&ordinal)
+                self.seeding.parked_pods.remove(&ordinal)
             };
         }
         Some(object)
@@ -178,22 +187,23 @@ impl Cluster {
 }
 
 /// `master.info` of a replica, as 10.11 writes it.
-fn master_info(cluster: &Cluster, ordinal: u32) -> Option<String> {
-    let Engine::Gtid(replication) = &cluster.engine else {
+fn render_master_info(cluster: &SimCluster, ordinal: u32) -> Option<String> {
+    let ClusterEngine::Gtid(replication) = &cluster.engine else {
         return None;
     };
-    let row = replication.channel_row(ordinal, |source| cluster.host(source))?;
+    let row = replication.slave_status_row(ordinal, |source| cluster.pod_host(source))?;
     let host = row
         .into_iter()
         .find(|(column, _)| *column == "Master_Host")?
         .1;
-    let told = [
+
+    let connection = [
         "33",
         "binlog.000002",
         "344",
         host.as_str(),
         "repl",
-        SECRET,
+        REPLICATION_PASSWORD,
         "3306",
         "2",
     ];
@@ -206,76 +216,86 @@ fn master_info(cluster: &Cluster, ordinal: u32) -> Option<String> {
         "ignore_domain_ids=0",
         "END_MARKER",
     ];
-    let lines = [&told[..], &encrypted, &rest, &[""; 11], &end].concat();
+    let lines = [&connection[..], &encrypted, &rest, &[""; 11], &end].concat();
     Some(lines.iter().flat_map(|line| [*line, "\n"]).collect())
 }
 
-impl Shared {
-    /// In a helper pod: the file with the replication source, or the copy.
-    pub(super) async fn take_over(self, mut exec: Exec, set: String, ordinal: u32) {
+impl SharedWorld {
+    /// Simulates a helper pod that receives the file with the replication source, or the copy.
+    pub(super) async fn run_seed_script(self, mut exec: FakeExec, set: String, ordinal: u32) {
         let mut script = Vec::new();
-        while let Some(line) = exec.line().await {
+        while let Some(line) = exec.read_line().await {
             if line == "--go" {
                 break;
             }
             script.push(line);
         }
-        if super::relay::is_probe(&script) {
+
+        if super::relay::is_probe_script(&script) {
             return self.answer_probe(exec).await;
         }
         if script.last().is_some_and(|call| call == "unpack_copy") {
             return self.unpack_copy(exec, &set, ordinal, &script).await;
         }
+
         let size = script
             .iter()
             .find_map(|line| line.strip_prefix("size='")?.strip_suffix('\''))
             .expect("how much comes");
-        let (size, mut file) = (size.parse::<usize>().unwrap(), Vec::new());
+        let size = size.parse::<usize>().unwrap();
+        let mut file = Vec::new();
         while file
             .iter()
             .map(|line: &String| line.len() + 1)
             .sum::<usize>()
             < size
         {
-            file.push(exec.line().await.unwrap());
+            file.push(exec.read_line().await.unwrap());
         }
         assert!(
-            file[3].starts_with(&set) && file[5] == SECRET && file.last().unwrap() == "END_MARKER",
+            file[3].starts_with(&set)
+                && file[5] == REPLICATION_PASSWORD
+                && file.last().unwrap() == "END_MARKER",
             "{file:?}"
         );
-        self.lock().cluster(&set).seeding.follows.push(ordinal);
-        exec.stdout("kubectl-mariadb: done\n").await;
+
+        self.lock()
+            .cluster(&set)
+            .seeding
+            .received_source
+            .push(ordinal);
+        exec.write_stdout("kubectl-mariadb: done\n").await;
         exec.exit(0).await;
     }
 
-    /// In the container of a server that is about to be promoted.
-    pub(super) async fn keep_source(self, mut exec: Exec, set: String, ordinal: u32) {
+    /// Simulates the script that saves `master.info` in a server that is about to be promoted.
+    pub(super) async fn save_master_info(self, mut exec: FakeExec, set: String, ordinal: u32) {
         {
             let mut world = self.lock();
             let cluster = world.cluster(&set);
-            let file = master_info(cluster, ordinal).expect("a replica");
-            cluster.seeding.kept.insert(ordinal, file);
+            let file = render_master_info(cluster, ordinal).expect("a replica");
+            cluster.seeding.saved_master_info.insert(ordinal, file);
         }
-        exec.stdout("kubectl-mariadb: done\n").await;
+        exec.write_stdout("kubectl-mariadb: done\n").await;
         exec.exit(0).await;
     }
 
-    /// In the container of a future replica: a login with the replication account.
-    pub(super) async fn try_source(
+    /// Simulates a login with the replication account from the container of a future replica.
+    pub(super) async fn try_source_login(
         self,
-        mut exec: Exec,
+        mut exec: FakeExec,
         set: String,
         ordinal: u32,
         script: &[String],
     ) {
-        assert!(script.contains(&format!("password='{SECRET}'")));
+        assert!(script.contains(&format!("password='{REPLICATION_PASSWORD}'")));
         let (_, host) = script.last().unwrap().split_once("'--host=").unwrap();
         let (host, options) = host.split_once('\'').unwrap();
         let (pod, domain) = host.split_at(host.find('.').unwrap());
         let source: u32 = pod.rsplit('-').next().unwrap().parse().unwrap();
 
         let output = {
-            let mut world = self.peek();
+            let mut world = self.lock_quietly();
             let cluster = world.cluster(&set);
             let is_certified = cluster
                 .seeding
@@ -286,64 +306,84 @@ impl Shared {
             } else if cluster.seeding.denied_clients.contains(&ordinal) {
                 format!(
                     "ERROR 1045 (28000): Access denied for user 'repl'@'{}'",
-                    cluster.ip(ordinal)
+                    cluster.pod_ip(ordinal)
                 )
             } else {
                 let id = cluster.as_replication().server_id_of(source);
                 format!("server_id\t{id}\nGRANT REPLICATION SLAVE ON *.* TO `repl`@`%`")
             }
         };
-        exec.stdout(format!("{output}\nkubectl-mariadb: done\n"))
+        exec.write_stdout(format!("{output}\nkubectl-mariadb: done\n"))
             .await;
         exec.exit(0).await;
     }
 
-    /// In a server's own container: the file with its replication source.
-    pub(super) async fn tell_source(
+    /// Simulates the script that prints a server's `master.info`.
+    pub(super) async fn print_master_info(
         self,
-        mut exec: Exec,
+        mut exec: FakeExec,
         set: String,
         ordinal: u32,
         script: &[String],
     ) {
-        let has = |words: &str| script.iter().any(|line| line.contains(words));
-        assert!(has("master.info") && has("find_server"), "{script:?}");
-        let (file, no_backup) = {
-            let mut world = self.peek();
+        let script_mentions = |words: &str| script.iter().any(|line| line.contains(words));
+        assert!(
+            script_mentions("master.info") && script_mentions("find_server"),
+            "{script:?}"
+        );
+        let (file, lacks_mariadb_backup) = {
+            let mut world = self.lock_quietly();
             let cluster = world.cluster(&set);
-            let file = master_info(cluster, ordinal)
-                .or_else(|| cluster.seeding.kept.get(&ordinal).cloned());
-            let file = file.filter(|_| cluster.engine.runs(ordinal));
-            (file, cluster.seeding.no_backup && has("mariadb-backup"))
+            let file = render_master_info(cluster, ordinal)
+                .or_else(|| cluster.seeding.saved_master_info.get(&ordinal).cloned());
+            let file = file.filter(|_| cluster.engine.is_running(ordinal));
+            (
+                file,
+                cluster.seeding.lacks_mariadb_backup && script_mentions("mariadb-backup"),
+            )
         };
-        if no_backup {
-            exec.stderr("the container has no mariadb-backup\n").await;
+
+        if lacks_mariadb_backup {
+            exec.write_stderr("the container has no mariadb-backup\n")
+                .await;
             return exec.exit(1).await;
         }
         let Some(file) = file else {
-            exec.stderr(
+            exec.write_stderr(
                 "it has no master.info in /var/lib/mysql, so its replication source is unknown\n",
             )
             .await;
             return exec.exit(1).await;
         };
-        exec.stdout(format!("{file}\nkubectl-mariadb: done\n"))
+        exec.write_stdout(format!("{file}\nkubectl-mariadb: done\n"))
             .await;
         exec.exit(0).await;
     }
 
-    /// In the donor.
-    pub(super) async fn donate(self, mut exec: Exec, set: String, donor: u32, script: Vec<String>) {
-        if self.peek().cluster(&set).seeding.no_backup {
-            exec.stderr("the container has no mariadb-backup\n").await;
+    /// Simulates the donor's side of a copy.
+    pub(super) async fn send_copy(
+        self,
+        mut exec: FakeExec,
+        set: String,
+        donor: u32,
+        script: Vec<String>,
+    ) {
+        if self
+            .lock_quietly()
+            .cluster(&set)
+            .seeding
+            .lacks_mariadb_backup
+        {
+            exec.write_stderr("the container has no mariadb-backup\n")
+                .await;
             return exec.exit(1).await;
         }
         self.send_to_peer(exec, &script, &donor.to_string(), "")
             .await;
     }
 
-    /// In a helper pod. The copy consists of the ordinal of its donor.
-    async fn unpack_copy(self, mut exec: Exec, set: &str, ordinal: u32, script: &[String]) {
+    /// Simulates a helper pod that unpacks a copy. The copy consists of the ordinal of its donor.
+    async fn unpack_copy(self, mut exec: FakeExec, set: &str, ordinal: u32, script: &[String]) {
         let Some(copy) = self.receive_from_peer(&mut exec, script).await else {
             return;
         };
@@ -352,20 +392,20 @@ impl Shared {
             let mut world = self.lock();
             let cluster = world.cluster(set);
             // The replica of a primary keeps its own account.
-            let is_primary = !cluster.as_replication().follows(donor);
+            let is_primary = !cluster.as_replication().has_source(donor);
             let seeding = &mut cluster.seeding;
             assert!(
-                is_primary || seeding.follows.contains(&ordinal),
+                is_primary || seeding.received_source.contains(&ordinal),
                 "it would have no replication source"
             );
-            seeding.given.insert(ordinal, donor);
+            seeding.donor_by_ordinal.insert(ordinal, donor);
         }
-        exec.stdout("kubectl-mariadb: done\n").await;
+        exec.write_stdout("kubectl-mariadb: done\n").await;
         exec.exit(0).await;
     }
 }
 
 /// The address of the helper pod that takes the copy for this ordinal.
-pub fn address(ordinal: u32) -> Value {
+pub fn seed_pod_ip(ordinal: u32) -> Value {
     json!(format!("10.0.9.{ordinal}"))
 }

@@ -4,45 +4,46 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 
-use super::super::streams::Exec;
-use super::Shared;
-use super::dumps::Databases;
+use super::super::streams::FakeExec;
+use super::SharedWorld;
+use super::dumps::SimDatabases;
 
 /// The scratch databases of a restore.
 #[derive(Default)]
-pub struct Scratch {
+pub struct ScratchDatabases {
     pub databases: BTreeSet<String>,
-    /// By database and table.
+    /// The text of each table, by database and table name.
     tables: BTreeMap<(String, String), String>,
     records: Vec<u8>,
 }
 
 /// What mariadb-dump prints for a database whose table has this text.
-pub fn dump_of(database: &str, text: &str) -> String {
+pub fn render_dump(database: &str, text: &str) -> String {
     format!(
         "DROP DATABASE IF EXISTS `{database}`;\nCREATE DATABASE `{database}`;\nUSE `{database}`;\n\
          CREATE TABLE `t` (text TEXT);\nINSERT INTO `t` VALUES ('{text}');\n"
     )
 }
 
-/// The texts between such quotes.
-fn quoted(statement: &str, quote: char) -> Vec<&str> {
+/// The parts of `statement` that are enclosed in `quote`.
+fn quoted_parts(statement: &str, quote: char) -> Vec<&str> {
     statement.split(quote).skip(1).step_by(2).collect()
 }
 
-/// The next statement that the client of a loader gets. `None`: the last one, or a lost connection.
-pub(super) async fn next_statement(exec: &mut Exec) -> Option<String> {
+/// Reads the next statement that a loader sends to its client. Returns `None` at the end, or if the
+/// connection is lost.
+pub(super) async fn next_statement(exec: &mut FakeExec) -> Option<String> {
     let mut statement = String::new();
     loop {
-        let line = exec.line().await?;
+        let line = exec.read_line().await?;
         if line.contains("kubectl-mariadb: done") {
             return None;
         }
         if !line.starts_with("DELIMITER ") {
             statement.push_str(&line);
         }
-        if let Some(whole) = statement.strip_suffix("@@kubectl-mdb@@") {
-            return Some(whole.to_owned());
+        if let Some(complete) = statement.strip_suffix("@@kubectl-mdb@@") {
+            return Some(complete.to_owned());
         }
     }
 }
@@ -50,21 +51,21 @@ pub(super) async fn next_statement(exec: &mut Exec) -> Option<String> {
 /// The text that a statement inserts into the table of a dump.
 pub(super) fn inserted_text(statement: &str) -> Option<&str> {
     let values = statement.strip_prefix("INSERT INTO `t`")?;
-    quoted(values, '\'').first().copied()
+    quoted_parts(values, '\'').first().copied()
 }
 
-impl Databases {
+impl SimDatabases {
     /// The text of the table of a database.
     pub(super) fn text_of(&self, database: &str) -> &str {
         match database {
-            "shop" => &self.hold,
+            "shop" => &self.content,
             _ => &self.scratch.tables[&(database.to_owned(), "t".to_owned())],
         }
     }
 
-    fn put(&mut self, database: &str, table: &str, text: String) {
+    fn put_table(&mut self, database: &str, table: &str, text: String) {
         if database == "shop" {
-            self.hold = text;
+            self.content = text;
         } else {
             assert!(self.scratch.databases.contains(database), "{database}");
             self.scratch
@@ -73,74 +74,74 @@ impl Databases {
         }
     }
 
-    fn take(&mut self, database: &str, table: &str) -> String {
+    fn take_table(&mut self, database: &str, table: &str) -> String {
         if database == "shop" {
-            return std::mem::take(&mut self.hold);
+            return std::mem::take(&mut self.content);
         }
         let key = (database.to_owned(), table.to_owned());
         self.scratch.tables.remove(&key).expect("a table")
     }
 
-    /// Runs a statement of a restore in the database `current`, and returns its rows. `None`: it is
-    /// no such statement.
-    pub(super) fn run(&mut self, statement: &str, current: &str) -> Option<Vec<Vec<String>>> {
-        let names = quoted(statement, '`');
-        let texts = quoted(statement, '\'');
-        let begins = |words: &str| statement.starts_with(words);
+    /// Executes a statement of a restore in the database `current` and returns its rows, or `None`
+    /// for any other statement.
+    pub(super) fn execute(&mut self, statement: &str, current: &str) -> Option<Vec<Vec<String>>> {
+        let names = quoted_parts(statement, '`');
+        let texts = quoted_parts(statement, '\'');
+        let starts_with = |words: &str| statement.starts_with(words);
         let is_ours = names
             .first()
             .is_some_and(|name| name.starts_with("kubectl_mariadb_"));
 
-        if begins("CREATE DATABASE") && is_ours {
+        if starts_with("CREATE DATABASE") && is_ours {
             self.scratch.databases.insert(names[0].to_owned());
-        } else if begins("DROP DATABASE") && is_ours {
+        } else if starts_with("DROP DATABASE") && is_ours {
             self.scratch.databases.remove(names[0]);
             self.scratch
                 .tables
                 .retain(|(database, _), _| database != names[0]);
-        } else if begins("CREATE TABLE") && is_ours {
-            self.put(names[0], names[1], String::new());
-        } else if begins("/*! RENAME TABLE") {
+        } else if starts_with("CREATE TABLE") && is_ours {
+            self.put_table(names[0], names[1], String::new());
+        } else if starts_with("/*! RENAME TABLE") {
             for rename in names.chunks(4) {
-                let text = self.take(rename[0], rename[1]);
-                self.put(rename[2], rename[3], text);
+                let text = self.take_table(rename[0], rename[1]);
+                self.put_table(rename[2], rename[3], text);
             }
         } else if let Some(text) = inserted_text(statement) {
-            self.put(current, "t", text.to_owned());
-        } else if begins("INSERT INTO") && is_ours {
+            self.put_table(current, "t", text.to_owned());
+        } else if starts_with("INSERT INTO") && is_ours {
             let byte =
                 |digits: &[u8]| u8::from_str_radix(str::from_utf8(digits).unwrap(), 16).unwrap();
             self.scratch.records = texts[0].as_bytes().chunks(2).map(byte).collect();
-        } else if begins("CREATE OR REPLACE DATABASE `shop`") {
-            self.hold.clear();
-        } else if !(begins("DELETE FROM") && is_ours) {
+        } else if starts_with("CREATE OR REPLACE DATABASE `shop`") {
+            self.content.clear();
+        } else if !(starts_with("DELETE FROM") && is_ours) {
             return self.query(statement, texts.last().copied().unwrap_or(""));
         }
         Some(Vec::new())
     }
 
-    /// `database`: the last text of the query.
+    /// Answers a query of a restore; `database` is the last string literal in it.
     fn query(&self, query: &str, database: &str) -> Option<Vec<Vec<String>>> {
-        let begins = |words: &str| query.starts_with(words);
+        let starts_with = |words: &str| query.starts_with(words);
         let row = |values: &[&str]| vec![values.iter().map(|value| (*value).to_owned()).collect()];
 
         Some(
-            if begins("SELECT TABLE_NAME FROM information_schema.TABLES") {
+            if starts_with("SELECT TABLE_NAME FROM information_schema.TABLES") {
                 let tables = self
                     .scratch
                     .tables
                     .keys()
                     .filter(|(own, _)| query.contains(&format!("'{own}'")));
                 tables.map(|(_, table)| vec![table.clone()]).collect()
-            } else if begins("SELECT IF(TABLE_TYPE") && database == "shop" {
+            } else if starts_with("SELECT IF(TABLE_TYPE") && database == "shop" {
                 row(&["TABLE", "t", "InnoDB", "0"])
-            } else if begins("SELECT CONCAT('CHARACTER SET") {
+            } else if starts_with("SELECT CONCAT('CHARACTER SET") {
                 row(&["CHARACTER SET utf8mb4"])
-            } else if begins("SELECT @@GLOBAL.max_allowed_packet,") {
+            } else if starts_with("SELECT @@GLOBAL.max_allowed_packet,") {
                 row(&["16777216", "1"])
-            } else if begins("SELECT TO_BASE64(text)") {
+            } else if starts_with("SELECT TO_BASE64(text)") {
                 row(&[&base64::engine::general_purpose::STANDARD.encode(&self.scratch.records)])
-            } else if begins("SELECT COUNT(*) FROM `kubectl_mariadb_") {
+            } else if starts_with("SELECT COUNT(*) FROM `kubectl_mariadb_") {
                 row(&["0"])
             } else {
                 let without_rows = [
@@ -153,27 +154,27 @@ impl Databases {
                     "START TRANSACTION",
                     "COMMIT",
                 ];
-                return without_rows.into_iter().any(begins).then(Vec::new);
+                return without_rows.into_iter().any(starts_with).then(Vec::new);
             },
         )
     }
 }
 
-impl Shared {
-    /// The client that a loader feeds.
-    pub(super) async fn load(self, mut exec: Exec, cluster: String) {
+impl SharedWorld {
+    /// Simulates the client to which a loader sends its statements.
+    pub(super) async fn run_load_script(self, mut exec: FakeExec, cluster: String) {
         let mut current = String::new();
         while let Some(statement) = next_statement(&mut exec).await {
             if statement.starts_with("USE ") {
-                quoted(&statement, '`')[0].clone_into(&mut current);
+                quoted_parts(&statement, '`')[0].clone_into(&mut current);
             }
             if let Err(error) = self.load_statement(&cluster, &statement, &current) {
-                exec.stderr(format!("{error}\nthe client has ended\n"))
+                exec.write_stderr(format!("{error}\nthe client has ended\n"))
                     .await;
                 return exec.exit(1).await;
             }
         }
-        exec.stdout("kubectl-mariadb: done\n").await;
+        exec.write_stdout("kubectl-mariadb: done\n").await;
         exec.exit(0).await;
     }
 
@@ -186,13 +187,13 @@ impl Shared {
         let mut world = self.lock();
         let cluster = world.cluster(cluster);
         if inserted_text(statement).is_some() {
-            let is_safe = current != "shop" || cluster.as_replication().takes_no_writes();
+            let is_safe = current != "shop" || cluster.as_replication().has_no_writable_server();
             assert!(is_safe, "clients could write");
             if std::mem::take(&mut cluster.databases.is_full) {
                 return Err("ERROR 1114 (HY000) at line 1: The table 't' is full");
             }
         }
-        cluster.databases.run(statement, current);
+        cluster.databases.execute(statement, current);
         Ok(())
     }
 }

@@ -1,86 +1,88 @@
-//! Storage of the model world: classes, reclaim policies, PVCs that grow, and PVCs that no set uses.
+//! Storage of the model world: classes, reclaim policies, PVCs that grow, and PVCs that no set
+//! uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::super::server::{Answer, Request};
-use super::{Asked, Cluster, Pod, World};
+use super::super::server::{FakeResponse, Request};
+use super::{ApiCall, PodState, SimCluster, World};
 
-/// What becomes of volumes.
-pub struct Volumes {
+/// The storage of a cluster, and its faults.
+pub struct SimVolumes {
     /// `allowVolumeExpansion` of the class `standard`.
-    pub expands: bool,
+    pub allows_expansion: bool,
     /// Every claim is `ReadWriteOncePod`.
-    pub one_pod: bool,
+    pub is_read_write_once_pod: bool,
     /// Reclaim policy of every volume.
-    pub reclaim: &'static str,
-    /// Instead of 1Gi, in Gi: what is asked for, and what there is.
+    pub reclaim_policy: &'static str,
+    /// The requested and actual size in Gi, for ordinals that do not have the default of 1Gi.
     pub sizes: BTreeMap<u32, (u64, u64)>,
-    /// The storage cannot do it for this ordinal.
-    pub infeasible: Option<u32>,
-    /// It does nothing for this ordinal.
-    pub stuck: Option<u32>,
-    /// Ordinals whose file systems are still to grow: at the next read of the PVCs, if a pod mounts them.
-    pub growing: BTreeSet<u32>,
-    /// Volumes without a single file.
-    pub empty: BTreeSet<u32>,
-    /// Whole claims that no set of this world makes.
-    pub others: Vec<Value>,
-    /// Pods that are no members: name and claim.
-    pub guests: Vec<(String, String)>,
+    /// The ordinal whose expansion the storage reports as infeasible.
+    pub infeasible_expansion: Option<u32>,
+    /// The ordinal whose expansion never makes progress.
+    pub stuck_expansion: Option<u32>,
+    /// Ordinals whose file systems are still to grow: at the next read of the PVCs, if a pod mounts
+    /// them.
+    pub pending_resizes: BTreeSet<u32>,
+    /// The ordinals whose volumes have no files.
+    pub empty_ordinals: BTreeSet<u32>,
+    /// PVC objects that belong to no StatefulSet of the model world.
+    pub other_claims: Vec<Value>,
+    /// Pods that mount a PVC but are not members: pod name and PVC name.
+    pub guest_pods: Vec<(String, String)>,
     /// Names of claims that were deleted, in order.
-    pub deleted: Vec<String>,
+    pub deleted_claims: Vec<String>,
 }
 
-impl Default for Volumes {
+impl Default for SimVolumes {
     fn default() -> Self {
         Self {
-            expands: true,
-            one_pod: false,
-            reclaim: "Delete",
+            allows_expansion: true,
+            is_read_write_once_pod: false,
+            reclaim_policy: "Delete",
             sizes: BTreeMap::new(),
-            infeasible: None,
-            stuck: None,
-            growing: BTreeSet::new(),
-            empty: BTreeSet::new(),
-            others: Vec::new(),
-            guests: Vec::new(),
-            deleted: Vec::new(),
+            infeasible_expansion: None,
+            stuck_expansion: None,
+            pending_resizes: BTreeSet::new(),
+            empty_ordinals: BTreeSet::new(),
+            other_claims: Vec::new(),
+            guest_pods: Vec::new(),
+            deleted_claims: Vec::new(),
         }
     }
 }
 
-impl Volumes {
-    /// Gi of this ordinal: what is asked for, and what there is.
-    pub fn size(&self, ordinal: u32) -> (u64, u64) {
+impl SimVolumes {
+    /// The requested and actual size of this ordinal's volume, in Gi.
+    pub fn size_gi(&self, ordinal: u32) -> (u64, u64) {
         self.sizes.get(&ordinal).copied().unwrap_or((1, 1))
     }
 
-    /// Puts the sizes into a claim.
-    pub fn tell(&self, ordinal: u32, claim: &mut Value) {
-        let (asked, has) = self.size(ordinal);
-        claim["spec"]["resources"] = json!({ "requests": { "storage": format!("{asked}Gi") } });
-        claim["spec"]["accessModes"] = json!([if self.one_pod {
+    /// Writes the sizes, access mode and resize status into a PVC object.
+    pub fn fill_claim(&self, ordinal: u32, claim: &mut Value) {
+        let (requested, capacity) = self.size_gi(ordinal);
+        claim["spec"]["resources"] = json!({ "requests": { "storage": format!("{requested}Gi") } });
+        claim["spec"]["accessModes"] = json!([if self.is_read_write_once_pod {
             "ReadWriteOncePod"
         } else {
             "ReadWriteOnce"
         }]);
-        claim["status"]["capacity"] = json!({ "storage": format!("{has}Gi") });
-        if self.infeasible == Some(ordinal) && asked > has {
+        claim["status"]["capacity"] = json!({ "storage": format!("{capacity}Gi") });
+        if self.infeasible_expansion == Some(ordinal) && requested > capacity {
             claim["status"]["allocatedResourceStatuses"] =
                 json!({ "storage": "ControllerResizeInfeasible" });
-        } else if self.growing.contains(&ordinal) {
+        } else if self.pending_resizes.contains(&ordinal) {
             claim["status"]["conditions"] =
                 json!([{ "type": "FileSystemResizePending", "status": "True" }]);
         }
     }
 
-    pub fn class(&self) -> Value {
-        json!({ "metadata": { "name": "standard" }, "provisioner": "disk.example", "allowVolumeExpansion": self.expands })
+    pub fn storage_class(&self) -> Value {
+        json!({ "metadata": { "name": "standard" }, "provisioner": "disk.example", "allowVolumeExpansion": self.allows_expansion })
     }
 
-    pub fn guests(&self, namespace: &str) -> Vec<Value> {
+    pub fn guest_pod_objects(&self, namespace: &str) -> Vec<Value> {
         let pod = |(name, claim): &(String, String)| {
             json!({
                 "metadata": { "name": name, "namespace": namespace, "uid": format!("uid-{name}"), "creationTimestamp": "2026-01-02T03:04:05Z" },
@@ -88,12 +90,12 @@ impl Volumes {
                 "status": { "phase": "Running" },
             })
         };
-        self.guests.iter().map(pod).collect()
+        self.guest_pods.iter().map(pod).collect()
     }
 }
 
-/// A claim that no set of this world makes.
-pub fn claim(name: &str, labels: &Value) -> Value {
+/// A PVC object that belongs to no StatefulSet of the model world.
+pub fn standalone_claim(name: &str, labels: &Value) -> Value {
     json!({
         "metadata": { "name": name, "namespace": "shop", "uid": format!("uid-{name}"), "labels": labels },
         "spec": {
@@ -103,94 +105,105 @@ pub fn claim(name: &str, labels: &Value) -> Value {
     })
 }
 
-/// Reads and changes of claims; `None`: something else is asked.
-pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Option<Answer> {
-    if (asked.verb, asked.resource.as_str()) == ("list", "persistentvolumeclaims") {
-        world.clusters.iter_mut().for_each(grow);
+/// Handles reads and patches of PVCs. Returns `None` for other requests.
+pub(super) fn handle_claim_request(
+    world: &mut World,
+    api_call: &ApiCall,
+    request: &Request,
+) -> Option<FakeResponse> {
+    if (api_call.verb, api_call.resource.as_str()) == ("list", "persistentvolumeclaims") {
+        world.clusters.iter_mut().for_each(advance_expansion);
     }
-    let ("persistentvolumeclaims", Some(name)) = (asked.resource.as_str(), asked.name.as_deref())
+
+    let ("persistentvolumeclaims", Some(name)) =
+        (api_call.resource.as_str(), api_call.name.as_deref())
     else {
         return None;
     };
-    if (asked.verb, name) == ("get", "backups") {
-        return Some(Answer::Json(super::backups::claim(
-            asked.namespace.as_deref().unwrap_or_default(),
+    if (api_call.verb, name) == ("get", "backups") {
+        return Some(FakeResponse::Json(super::backups::backups_claim(
+            api_call.namespace.as_deref().unwrap_or_default(),
         )));
     }
+
     let (set, ordinal) = name.strip_prefix("data-")?.rsplit_once('-')?;
     let ordinal: u32 = ordinal.parse().ok()?;
     let cluster = world
         .clusters
         .iter_mut()
         .find(|cluster| cluster.name == set)?;
-    match asked.verb {
+
+    match api_call.verb {
         "patch" => {
             let operations: Value = serde_json::from_slice(&request.body).unwrap();
-            Some(patch(
+            Some(patch_claim(
                 cluster,
                 name,
                 ordinal,
                 &operations,
-                request.query("dryRun").is_some(),
+                request.query_param("dryRun").is_some(),
             ))
         }
         _ => None,
     }
 }
 
-/// One step of the driver and the kubelet per read.
-fn grow(
-    Cluster {
+/// Advances the storage driver and the kubelet by one step of volume expansion.
+fn advance_expansion(
+    SimCluster {
         volumes, members, ..
-    }: &mut Cluster,
+    }: &mut SimCluster,
 ) {
     volumes
-        .growing
-        .retain(|ordinal| matches!(members[ordinal].pod, Pod::Absent));
-    for (ordinal, (asked, has)) in &mut volumes.sizes {
-        if asked > has && ![volumes.stuck, volumes.infeasible].contains(&Some(*ordinal)) {
-            *has = *asked;
-            volumes.growing.insert(*ordinal);
+        .pending_resizes
+        .retain(|ordinal| matches!(members[ordinal].pod, PodState::Absent));
+    for (ordinal, (requested, capacity)) in &mut volumes.sizes {
+        if requested > capacity
+            && ![volumes.stuck_expansion, volumes.infeasible_expansion].contains(&Some(*ordinal))
+        {
+            *capacity = *requested;
+            volumes.pending_resizes.insert(*ordinal);
         }
     }
 }
 
-fn patch(
-    cluster: &mut Cluster,
+fn patch_claim(
+    cluster: &mut SimCluster,
     name: &str,
     ordinal: u32,
     operations: &Value,
     dry_run: bool,
-) -> Answer {
+) -> FakeResponse {
     let claims = cluster.claims();
     let Some(before) = claims
         .iter()
         .find(|claim| claim["metadata"]["name"] == name)
     else {
-        return Answer::error(404, format!("persistentvolumeclaims \"{name}\" not found"));
+        return FakeResponse::error(404, format!("persistentvolumeclaims \"{name}\" not found"));
     };
-    let mut tests = 0;
+
+    let mut test_count = 0;
     for operation in operations.as_array().unwrap() {
         let path = operation["path"].as_str().unwrap();
         match operation["op"].as_str().unwrap() {
             "test" if before.pointer(path) != Some(&operation["value"]) => {
-                return Answer::error(
+                return FakeResponse::error(
                     422,
                     "the server rejected our request due to an error in our request",
                 );
             }
-            "test" => tests += 1,
+            "test" => test_count += 1,
             "replace" => {
                 assert_eq!(
-                    (path, tests),
+                    (path, test_count),
                     ("/spec/resources/requests/storage", 2),
                     "a size is changed only as it was seen"
                 );
-                if !cluster.volumes.expands {
-                    let words = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
-                    return Answer::error(
+                if !cluster.volumes.allows_expansion {
+                    let message = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
+                    return FakeResponse::error(
                         403,
-                        format!("persistentvolumeclaims \"{name}\" is forbidden: {words}"),
+                        format!("persistentvolumeclaims \"{name}\" is forbidden: {message}"),
                     );
                 }
                 let size: u64 = operation["value"]
@@ -200,24 +213,24 @@ fn patch(
                     .unwrap()
                     .parse()
                     .unwrap();
-                let has = cluster.volumes.size(ordinal).1;
+                let capacity = cluster.volumes.size_gi(ordinal).1;
                 if !dry_run {
-                    cluster.volumes.sizes.insert(ordinal, (size, has));
+                    cluster.volumes.sizes.insert(ordinal, (size, capacity));
                 }
             }
             other => panic!("no operation of this world: {other}"),
         }
     }
-    Answer::Json(before.clone())
+    FakeResponse::Json(before.clone())
 }
 
-/// A claim is deleted: at once if no pod of the set is there that keeps it.
-pub(super) fn delete(cluster: &mut Cluster, name: &str, ordinal: u32) {
-    cluster.volumes.deleted.push(name.to_owned());
+/// Deletes a PVC: at once if its pod is gone, otherwise when the pod is.
+pub(super) fn delete_claim(cluster: &mut SimCluster, name: &str, ordinal: u32) {
+    cluster.volumes.deleted_claims.push(name.to_owned());
     let member = cluster.member(ordinal);
-    if member.pod == Pod::Absent {
+    if member.pod == PodState::Absent {
         member.has_claim = false;
     } else {
-        member.claim_deleted = true;
+        member.is_claim_deleted = true;
     }
 }

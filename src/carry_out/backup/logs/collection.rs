@@ -1,4 +1,4 @@
-//! The logs that may continue a backup, as files on this machine.
+//! Collects the binary logs that may continue a backup, as files on this machine.
 
 use std::path::PathBuf;
 
@@ -6,53 +6,53 @@ use jiff::Timestamp;
 use tempfile::TempDir;
 
 use crate::api::{Api, PodRef};
-use crate::decide::backup::logs::history::{Candidate, History};
-use crate::decide::backup::logs::scope::Scope;
-use crate::decide::backup::logs::{Base, LogSource, Window};
+use crate::decide::backup::logs::history::{BinlogCandidate, TransactionHistory};
+use crate::decide::backup::logs::scope::BackupScope;
+use crate::decide::backup::logs::{BinlogSource, ReplayBase, RestorableRange};
 use crate::failure::Failure;
-use crate::model::backup::Backup;
+use crate::model::backup::BackupDescription;
 use crate::model::log_summary::{ServerLog, ServerLogs, StoredLogName};
 use crate::model::snapshot::Snapshot;
 
-use super::follow::{ChangeFile, follow};
-use super::reader::{LogFileError, summarize};
-use super::server::LogServer;
-use super::{LogsError, StoredLogs, in_background};
+use super::follow::{ChangeFile, follow_logs};
+use super::reader::{BinlogFileError, summarize_log};
+use super::server::BinlogServer;
+use super::{BinlogError, StoredBinlogs, run_in_thread};
 
-pub struct LogCollection {
-    temporary: TempDir,
-    candidates: Vec<Candidate>,
-    /// The file of each candidate.
+pub struct BinlogCollection {
+    temp_dir: TempDir,
+    candidates: Vec<BinlogCandidate>,
+    /// The local file of each candidate, in the same order.
     files: Vec<PathBuf>,
     /// When the last complete copy of the stored logs began.
-    copied: Option<Timestamp>,
-    /// Why a stored log is no candidate.
-    damage: Option<String>,
+    last_copied_at: Option<Timestamp>,
+    /// The error of a stored log that is damaged, and therefore not a candidate.
+    damage_message: Option<String>,
 }
 
-/// The transactions between a backup and a time, of which none is missing.
-pub struct Changes {
+/// The complete sequence of transactions between a backup and a point in time.
+pub struct BinlogChanges {
     pub(super) file: ChangeFile,
-    pub history: History,
-    /// Where they come from, for a sentence.
-    source: String,
+    pub history: TransactionHistory,
+    /// Which logs the transactions come from, as a phrase for messages.
+    source_phrase: String,
 }
 
-impl Changes {
-    /// Where they begin and end, and what is left out, as progress lines.
+impl BinlogChanges {
+    /// Returns progress lines that say where the changes end and what was skipped.
     #[must_use]
-    pub fn report(&self) -> Vec<String> {
-        let last = match &self.history.last {
-            Some(last) => format!("the last change is {}, from {}", last.gtid, last.at),
+    pub fn progress_lines(&self) -> Vec<String> {
+        let last = match &self.history.last_applied {
+            Some(last) => format!("the last change is {}, from {}", last.gtid, last.time),
             None => "there was no change between the backup and that time".to_owned(),
         };
-        let next = match &self.history.next {
-            Some(next) => format!("the next one is {}, from {}", next.gtid, next.at),
+        let next = match &self.history.first_excluded {
+            Some(next) => format!("the next one is {}, from {}", next.gtid, next.time),
             None => "they contain no later one".to_owned(),
         };
         let mut lines = vec![format!(
             "{} continue the backup without a gap: {last}; {next}",
-            self.source
+            self.source_phrase
         )];
 
         let skipped = self.file.filter.skipped_statements;
@@ -66,53 +66,52 @@ impl Changes {
     }
 }
 
-/// How far the logs of a collection lead.
-struct Reach {
-    history: History,
+/// How far the logs of a collection continue a backup.
+struct BinlogCoverage {
+    history: TransactionHistory,
     file: Option<ChangeFile>,
-    last_second: Option<Timestamp>,
+    last_covered_second: Option<Timestamp>,
     has_all_live_logs: bool,
     obstacle: Option<String>,
 }
 
-impl LogCollection {
-    /// A collection without stored logs.
+impl BinlogCollection {
+    /// Creates a collection without stored logs.
     ///
     /// # Errors
-    /// There is no temporary folder.
-    pub fn empty() -> Result<Self, LogsError> {
+    /// If no temporary folder can be created.
+    pub fn empty() -> Result<Self, BinlogError> {
         Ok(Self {
-            temporary: tempfile::tempdir()?,
+            temp_dir: tempfile::tempdir()?,
             candidates: Vec::new(),
             files: Vec::new(),
-            copied: None,
-            damage: None,
+            last_copied_at: None,
+            damage_message: None,
         })
     }
 
-    /// Reads the stored logs. A damaged one only limits the window.
-    ///
-    /// # Errors
-    /// The storage cannot be read.
-    pub async fn read(
-        stored: &StoredLogs<'_>,
-        mut progress: impl FnMut(&str),
-    ) -> Result<Self, LogsError> {
+    /// Reads the stored logs. A damaged log is not an error; it only limits the restore window.
+    pub async fn from_stored(
+        stored: &StoredBinlogs<'_>,
+        mut report_progress: impl FnMut(&str),
+    ) -> Result<Self, BinlogError> {
         let mut collection = Self::empty()?;
-        if stored.names().await?.is_empty() {
+        if stored.list_names().await?.is_empty() {
             return Ok(collection);
         }
-        progress(&format!("reading the binary logs in {}", stored.display()));
 
-        // In this order, a copy that runs meanwhile only adds logs.
-        collection.copied = stored.copied().await?;
-        for name in stored.names().await? {
-            let file = stored
-                .local_file(&name, collection.temporary.path())
-                .await?;
-            match summarize(file.clone()).await {
-                Ok((summary, _)) => collection.add(
-                    Candidate {
+        report_progress(&format!(
+            "reading the binary logs in {}",
+            stored.display_name()
+        ));
+
+        // The time is read before the names, so a copy that runs meanwhile only adds logs.
+        collection.last_copied_at = stored.last_copied_at().await?;
+        for name in stored.list_names().await? {
+            let file = stored.local_file(&name, collection.temp_dir.path()).await?;
+            match summarize_log(file.clone()).await {
+                Ok((summary, _)) => collection.add_candidate(
+                    BinlogCandidate {
                         name,
                         is_live: false,
                         summary,
@@ -120,161 +119,193 @@ impl LogCollection {
                     file,
                 ),
                 Err(source) => {
-                    let name = format!("the stored log {}", name.file());
-                    collection.damage = Some(LogsError::File { name, source }.to_string());
-                    collection.copied = None;
+                    let name = format!("the stored log {}", name.file_name());
+                    collection.damage_message =
+                        Some(BinlogError::UnusableFile { name, source }.to_string());
+                    collection.last_copied_at = None;
                 }
             }
         }
+
         Ok(collection)
     }
 
-    fn add(&mut self, candidate: Candidate, file: PathBuf) {
+    fn add_candidate(&mut self, candidate: BinlogCandidate, file: PathBuf) {
         self.candidates.push(candidate);
         self.files.push(file);
     }
 
-    /// The times that can be restored. Of a running cluster, only the list of its logs is read.
+    /// Returns the range of times that can be restored. From a running cluster, only the list of
+    /// its logs is read.
     ///
     /// # Errors
-    /// A stored log cannot be read again.
-    pub async fn window(
+    /// If a stored log cannot be read again.
+    pub async fn restore_window(
         &self,
-        backup: &Backup,
+        backup: &BackupDescription,
         cluster: Option<(&Api, &Snapshot)>,
-    ) -> Result<Window, LogsError> {
-        let base = match Base::of(backup) {
+    ) -> Result<RestorableRange, BinlogError> {
+        let base = match ReplayBase::from_backup(backup) {
             Ok(base) => base,
-            Err(error) => return Ok(Window::closed(backup, error.to_string())),
+            Err(error) => return Ok(RestorableRange::backup_only(backup, error.to_string())),
         };
-        let reach = match self.follow(History::new(&base, None), None).await {
-            Err(LogsError::UnusableBase(error)) => {
-                return Ok(Window::closed(backup, error.to_string()));
+        let coverage = match self
+            .follow_history(TransactionHistory::new(&base, None), None)
+            .await
+        {
+            Err(BinlogError::UnusableBase(error)) => {
+                return Ok(RestorableRange::backup_only(backup, error.to_string()));
             }
-            reach => reach?,
+            coverage => coverage?,
         };
 
-        let Some((api, seen)) = cluster else {
-            return Ok(self.window_of(
+        let Some((api, snapshot)) = cluster else {
+            return Ok(self.build_window(
                 backup,
-                &reach,
+                &coverage,
                 Some("no cluster runs that could have later ones".to_owned()),
             ));
         };
+
         Ok(
-            match LiveLogs::list(api, seen, backup, &reach.history).await {
-                Ok(_) if reach.history.incident.is_some() => self.window_of(backup, &reach, None),
-                Ok(live) if live.may_lag.is_some() => self.window_of(backup, &reach, live.may_lag),
-                Ok(_) => Window {
-                    until: seen.taken,
-                    limit: None,
-                    ..self.window_of(backup, &reach, None)
+            match LiveBinlogs::list(api, snapshot, backup, &coverage.history).await {
+                Ok(_) if coverage.history.incident_at.is_some() => {
+                    self.build_window(backup, &coverage, None)
+                }
+                Ok(live) if live.lag_reason.is_some() => {
+                    self.build_window(backup, &coverage, live.lag_reason)
+                }
+                Ok(_) => RestorableRange {
+                    until: snapshot.taken_at,
+                    limit_reason: None,
+                    ..self.build_window(backup, &coverage, None)
                 },
-                Err(error) => self.window_of(backup, &reach, Some(error.to_string())),
+                Err(error) => self.build_window(backup, &coverage, Some(error.to_string())),
             },
         )
     }
 
-    /// The changes up to and including the second `until`. The cluster is asked only for what the
-    /// stored logs lack.
+    /// Collects the changes up to and including the second `until`. The cluster is asked only for
+    /// what the stored logs lack.
     ///
     /// # Errors
-    /// The logs do not cover that time; the refusal names their window.
+    /// If the logs do not cover that time. The refusal names the window that they cover.
     pub async fn changes_until(
         mut self,
         api: &Api,
-        seen: &Snapshot,
-        backup: &Backup,
+        snapshot: &Snapshot,
+        backup: &BackupDescription,
         until: Timestamp,
-        progress: impl FnMut(&str),
-    ) -> Result<Changes, Failure> {
-        let history = History::new(&Base::for_time(backup, until, seen.taken)?, Some(until));
-        let scope = Some(Scope::of(backup));
-        let stored = self.follow(history.clone(), scope.clone()).await?;
-        if stored.last_second >= Some(until) {
-            return Ok(stored.into_changes("the stored binary logs".to_owned()));
+        report_progress: impl FnMut(&str),
+    ) -> Result<BinlogChanges, Failure> {
+        let history = TransactionHistory::new(
+            &ReplayBase::for_target_time(backup, until, snapshot.taken_at)?,
+            Some(until),
+        );
+        let scope = Some(BackupScope::from_backup(backup));
+        let stored_coverage = self.follow_history(history.clone(), scope.clone()).await?;
+
+        if stored_coverage.last_covered_second >= Some(until) {
+            return Ok(stored_coverage.into_changes("the stored binary logs".to_owned()));
         }
 
-        let live = match LiveLogs::list(api, seen, backup, &stored.history).await {
+        let live = match LiveBinlogs::list(api, snapshot, backup, &stored_coverage.history).await {
             Ok(live) => live,
-            Err(error @ LogsError::Discontinuity(_)) => {
+            Err(error @ BinlogError::Discontinuity(_)) => {
                 return Err(self
-                    .window_of(backup, &stored, Some(error.to_string()))
-                    .refuse(until));
+                    .build_window(backup, &stored_coverage, Some(error.to_string()))
+                    .refusal_for(until));
             }
             Err(error) => return Err(error.into()),
         };
-        let is_complete = self.fetch(&live, until, progress).await? && live.may_lag.is_none();
-        let both = self.follow(history, scope).await?;
-        if both.last_second < Some(until) && !(is_complete && both.has_all_live_logs) {
-            let further = if stored.last_second > both.last_second {
-                &stored
-            } else {
-                &both
-            };
-            let limit = both
+
+        let is_complete =
+            self.fetch_live_logs(&live, until, report_progress).await? && live.lag_reason.is_none();
+        let combined_coverage = self.follow_history(history, scope).await?;
+        if combined_coverage.last_covered_second < Some(until)
+            && !(is_complete && combined_coverage.has_all_live_logs)
+        {
+            let best_coverage =
+                if stored_coverage.last_covered_second > combined_coverage.last_covered_second {
+                    &stored_coverage
+                } else {
+                    &combined_coverage
+                };
+            let limit = combined_coverage
                 .obstacle
                 .clone()
-                .filter(|_| further.obstacle != both.obstacle)
-                .or(live.may_lag);
-            return Err(self.window_of(backup, further, limit).refuse(until));
+                .filter(|_| best_coverage.obstacle != combined_coverage.obstacle)
+                .or(live.lag_reason);
+            return Err(self
+                .build_window(backup, best_coverage, limit)
+                .refusal_for(until));
         }
 
         let pod = &live.server.pod.name;
-        Ok(both.into_changes(match stored.history.last {
-            Some(_) => format!("the stored binary logs and those of {pod}"),
-            None => format!("the binary logs of {pod}"),
-        }))
+        Ok(
+            combined_coverage.into_changes(match stored_coverage.history.last_applied {
+                Some(_) => format!("the stored binary logs and those of {pod}"),
+                None => format!("the binary logs of {pod}"),
+            }),
+        )
     }
 
-    /// Adds the logs of the cluster up to the first one with a transaction after `until`. Returns
-    /// whether these are all.
-    async fn fetch(
+    /// Adds the cluster's logs, up to the first one with a transaction after `until`. Returns
+    /// `true` if no log has such a transaction, so that all were added.
+    async fn fetch_live_logs(
         &mut self,
-        live: &LiveLogs<'_>,
+        live: &LiveBinlogs<'_>,
         until: Timestamp,
-        mut progress: impl FnMut(&str),
-    ) -> Result<bool, LogsError> {
-        progress(&format!(
+        mut report_progress: impl FnMut(&str),
+    ) -> Result<bool, BinlogError> {
+        report_progress(&format!(
             "reading the binary logs of {}",
             live.server.pod.name
         ));
-        for (index, log) in live.needed.iter().enumerate() {
+
+        for (index, log) in live.needed_logs.iter().enumerate() {
             let name = StoredLogName::new(live.logs.server_id, &log.name).ok_or_else(|| {
-                LogsError::File {
+                BinlogError::UnusableFile {
                     name: log.name.clone(),
-                    source: LogFileError::OtherFormat,
+                    source: BinlogFileError::NotABinlog,
                 }
             })?;
-            let file = self.temporary.path().join(format!("live-{index}"));
-            let summary = live.server.fetch(&live.logs, log, &file).await?.summary;
-            let is_beyond = summary.newest > Some(until);
-            self.add(
-                Candidate {
+            let file = self.temp_dir.path().join(format!("live-{index}"));
+            let summary = live.server.fetch_log(&live.logs, log, &file).await?.summary;
+            let is_past_target = summary.last_transaction_at > Some(until);
+            self.add_candidate(
+                BinlogCandidate {
                     name,
                     is_live: true,
                     summary,
                 },
                 file,
             );
-            if is_beyond {
+            if is_past_target {
                 return Ok(false);
             }
         }
+
         Ok(true)
     }
 
-    /// `scope`: the transactions are written to a file, for a server with these databases.
-    async fn follow(&self, history: History, scope: Option<Scope>) -> Result<Reach, LogsError> {
-        let (candidates, files, copied) =
-            (self.candidates.clone(), self.files.clone(), self.copied);
-        in_background(move || {
+    /// Follows `history` through the collected logs. With a `scope`, the transactions for its
+    /// databases are also written to a file.
+    async fn follow_history(
+        &self,
+        history: TransactionHistory,
+        scope: Option<BackupScope>,
+    ) -> Result<BinlogCoverage, BinlogError> {
+        let candidates = self.candidates.clone();
+        let files = self.files.clone();
+        let last_copied_at = self.last_copied_at;
+        run_in_thread(move || {
             let mut file = scope.map(ChangeFile::create).transpose()?;
-            let route = follow(&candidates, &files, history, file.as_mut())?;
-            Ok(Reach {
-                last_second: route.last_second(copied),
+            let route = follow_logs(&candidates, &files, history, file.as_mut())?;
+            Ok(BinlogCoverage {
+                last_covered_second: route.last_covered_second(last_copied_at),
                 has_all_live_logs: route.has_all_live_logs(),
-                obstacle: route.obstacle(),
+                obstacle: route.describe_obstacle(),
                 history: route.history,
                 file,
             })
@@ -282,69 +313,81 @@ impl LogCollection {
         .await
     }
 
-    /// `of_cluster`: why the running cluster does not extend it.
-    fn window_of(&self, backup: &Backup, reach: &Reach, of_cluster: Option<String>) -> Window {
+    /// Builds the restore window for `coverage`. `cluster_limit` is the reason why the running
+    /// cluster does not extend it.
+    fn build_window(
+        &self,
+        backup: &BackupDescription,
+        coverage: &BinlogCoverage,
+        cluster_limit: Option<String>,
+    ) -> RestorableRange {
         let from = backup.as_of();
-        let stored_until = reach.last_second.filter(|last| *last >= from);
-        let is_empty = self.candidates.is_empty() && self.damage.is_none();
-        let limits = [self.damage.clone(), reach.obstacle.clone(), of_cluster];
+        let stored_until = coverage.last_covered_second.filter(|last| *last >= from);
+        let is_empty = self.candidates.is_empty() && self.damage_message.is_none();
+        let limits = [
+            self.damage_message.clone(),
+            coverage.obstacle.clone(),
+            cluster_limit,
+        ];
         let limits: Vec<String> = limits.into_iter().flatten().collect();
-        Window {
+
+        RestorableRange {
             from,
             stored_until: stored_until.filter(|_| !is_empty),
             until: stored_until.unwrap_or(from),
-            limit: (!limits.is_empty()).then(|| limits.join("; ")),
+            limit_reason: (!limits.is_empty()).then(|| limits.join("; ")),
         }
     }
 }
 
-impl Reach {
-    fn into_changes(self, source: String) -> Changes {
+impl BinlogCoverage {
+    fn into_changes(self, source_phrase: String) -> BinlogChanges {
         let file = self.file.expect("a scope was given");
-        Changes {
+        BinlogChanges {
             file,
             history: self.history,
-            source,
+            source_phrase,
         }
     }
 }
 
 /// The logs of the running cluster that continue a history.
-struct LiveLogs<'a> {
-    server: LogServer<'a>,
+struct LiveBinlogs<'a> {
+    server: BinlogServer<'a>,
     logs: ServerLogs,
-    needed: Vec<ServerLog>,
+    needed_logs: Vec<ServerLog>,
     /// Why the cluster may have committed transactions after the end of these logs.
-    may_lag: Option<String>,
+    lag_reason: Option<String>,
 }
 
-impl<'a> LiveLogs<'a> {
+impl<'a> LiveBinlogs<'a> {
     async fn list(
         api: &'a Api,
-        seen: &Snapshot,
-        backup: &Backup,
-        history: &History,
-    ) -> Result<Self, LogsError> {
-        let source = LogSource::choose(seen, backup)?;
-        let server = LogServer {
+        snapshot: &Snapshot,
+        backup: &BackupDescription,
+        history: &TransactionHistory,
+    ) -> Result<Self, BinlogError> {
+        let source = BinlogSource::choose(snapshot, backup)?;
+        let server = BinlogServer {
             api,
-            pod: PodRef::of(&seen.objects.stateful_set, source.ordinal),
-        };
-        let current = match LogSource::choose_current(seen, backup) {
-            Ok(_) => server.list(source.is_galera_member()).await,
-            Err(error) => Err(error.into()),
-        };
-        let (logs, may_lag) = match current {
-            Ok(logs) => (logs, None),
-            Err(error) => (server.list(false).await?, Some(error.to_string())),
+            pod: PodRef::for_member(&snapshot.objects.stateful_set, source.ordinal),
         };
 
-        let needed = source.files_after(&logs, &history.end())?.to_vec();
+        let current = match BinlogSource::choose_up_to_date(snapshot, backup) {
+            Ok(_) => server.list_logs(source.is_galera_member()).await,
+            Err(error) => Err(error.into()),
+        };
+        let (logs, lag_reason) = match current {
+            Ok(logs) => (logs, None),
+            Err(error) => (server.list_logs(false).await?, Some(error.to_string())),
+        };
+
+        let needed_logs = source.files_after(&logs, &history.end_base())?.to_vec();
         Ok(Self {
             server,
             logs,
-            needed,
-            may_lag,
+            needed_logs,
+            lag_reason,
         })
     }
 }

@@ -3,16 +3,16 @@
 use jiff::Timestamp;
 
 use crate::api::{Api, PodRef};
-use crate::decide::backup::logs::{LogSource, StoredTail, StoredTails};
-use crate::model::backup::Backup;
+use crate::decide::backup::logs::{BinlogSource, LastStoredBinlog, StoredBinlogIndex};
+use crate::model::backup::BackupDescription;
 use crate::model::log_summary::StoredLogName;
 use crate::model::snapshot::Snapshot;
 
-use super::reader::{LogFileError, summarize};
-use super::server::LogServer;
-use super::{LogsError, StoredLogs};
+use super::reader::{BinlogFileError, summarize_log};
+use super::server::BinlogServer;
+use super::{BinlogError, StoredBinlogs};
 
-/// The result of one copy.
+/// The result of copying the new binary logs once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopiedLogs {
     pub pod: String,
@@ -20,74 +20,78 @@ pub struct CopiedLogs {
     pub files: Vec<String>,
     pub size_bytes: u64,
     /// The stored logs contain everything that was committed before this time.
-    pub began: Timestamp,
-    /// The server encrypts its logs, and the copies are not encrypted.
+    pub complete_until: Timestamp,
+    /// Whether the logs were decrypted: the server encrypts them, but the copies are not encrypted.
     pub was_decrypted: bool,
 }
 
-/// Copies the logs that are not stored yet, the oldest first, and then records the time.
+/// Copies the logs that are not stored yet, oldest first, and then records the time of the copy.
 ///
 /// # Errors
-/// The logs of the cluster do not continue the stored ones, or cannot be copied.
+/// If the logs of the cluster do not continue the stored ones, or cannot be copied.
 pub async fn copy_logs(
     api: &Api,
-    seen: &Snapshot,
-    backup: &Backup,
-    stored: &StoredLogs<'_>,
-    mut progress: impl FnMut(&str),
-) -> Result<CopiedLogs, LogsError> {
-    let source = LogSource::choose_current(seen, backup)?;
-    let temporary = tempfile::tempdir()?;
-    let tails = read_tails(stored, temporary.path()).await?;
-    let server = LogServer {
+    snapshot: &Snapshot,
+    backup: &BackupDescription,
+    stored: &StoredBinlogs<'_>,
+    mut report_progress: impl FnMut(&str),
+) -> Result<CopiedLogs, BinlogError> {
+    let source = BinlogSource::choose_up_to_date(snapshot, backup)?;
+    let temp_dir = tempfile::tempdir()?;
+    let tails = read_stored_tails(stored, temp_dir.path()).await?;
+    let server = BinlogServer {
         api,
-        pod: PodRef::of(&seen.objects.stateful_set, source.ordinal),
+        pod: PodRef::for_member(&snapshot.objects.stateful_set, source.ordinal),
     };
-    let logs = server.list(source.is_galera_member()).await?;
+    let logs = server.list_logs(source.is_galera_member()).await?;
 
     let mut copied = CopiedLogs {
         pod: source.pod.clone(),
         files: Vec::new(),
         size_bytes: 0,
-        began: logs.listed,
+        complete_until: logs.listed_at,
         was_decrypted: false,
     };
     for log in source.files_to_copy(&logs, &tails)? {
-        let name =
-            StoredLogName::new(logs.server_id, &log.name).ok_or_else(|| LogsError::File {
+        let name = StoredLogName::new(logs.server_id, &log.name).ok_or_else(|| {
+            BinlogError::UnusableFile {
                 name: log.name.clone(),
-                source: LogFileError::OtherFormat,
-            })?;
-        progress(&format!("copying {} of {}", log.name, source.pod));
-        let file = temporary.path().join("new");
-        copied.was_decrypted |= server.fetch(&logs, log, &file).await?.was_decrypted;
-        copied.size_bytes += stored.store(&name, &file).await?;
-        copied.files.push(name.file());
+                source: BinlogFileError::NotABinlog,
+            }
+        })?;
+        report_progress(&format!("copying {} of {}", log.name, source.pod));
+        let file = temp_dir.path().join("new");
+        copied.was_decrypted |= server.fetch_log(&logs, log, &file).await?.was_decrypted;
+        copied.size_bytes += stored.store_log(&name, &file).await?;
+        copied.files.push(name.file_name());
     }
-    stored.record_copy(logs.listed).await?;
+
+    stored.record_copy(logs.listed_at).await?;
     Ok(copied)
 }
 
-async fn read_tails(
-    stored: &StoredLogs<'_>,
-    temporary: &std::path::Path,
-) -> Result<StoredTails, LogsError> {
-    let names = stored.names().await?;
-    let mut found = StoredTails::default();
-    for of_server in names.chunk_by(|one, other| one.server_id == other.server_id) {
+async fn read_stored_tails(
+    stored: &StoredBinlogs<'_>,
+    temp_dir: &std::path::Path,
+) -> Result<StoredBinlogIndex, BinlogError> {
+    let names = stored.list_names().await?;
+    let mut found = StoredBinlogIndex::default();
+    for names_of_server in names.chunk_by(|one, other| one.server_id == other.server_id) {
         // A damaged log counts as missing, so that it is copied again.
-        for (index, name) in of_server.iter().enumerate().rev() {
-            if let Ok((summary, size)) = summarize(stored.local_file(name, temporary).await?).await
+        for (index, name) in names_of_server.iter().enumerate().rev() {
+            if let Ok((summary, uncompressed_size)) =
+                summarize_log(stored.local_file(name, temp_dir).await?).await
             {
-                found.names.extend_from_slice(&of_server[..=index]);
-                found.tails.push(StoredTail {
+                found.names.extend_from_slice(&names_of_server[..=index]);
+                found.last_logs.push(LastStoredBinlog {
                     name: name.clone(),
                     summary,
-                    size,
+                    uncompressed_size,
                 });
                 break;
             }
         }
     }
+
     Ok(found)
 }

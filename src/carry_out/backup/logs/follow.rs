@@ -7,97 +7,119 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::decide::backup::logs::history::{Candidate, History, Mismatch, Pass, Route, Treatment};
-use crate::decide::backup::logs::scope::{EventFilter, Scope};
-use crate::model::log_event::{EventKind, MAGIC};
+use crate::decide::backup::logs::history::{
+    BinlogCandidate, BinlogChain, BinlogMismatch, BinlogPass, TransactionHistory,
+    TransactionTreatment,
+};
+use crate::decide::backup::logs::scope::{BackupScope, BinlogEventFilter};
+use crate::model::log_event::{BINLOG_MAGIC, EventKind};
 
-use super::LogsError;
-use super::reader::{LogFileError, LogReader};
+use super::BinlogError;
+use super::reader::{BinlogFileError, BinlogReader};
 
 /// Events are compressed in pieces of at least this size.
-const BATCH_SIZE: usize = 256 << 10;
+const MIN_BATCH_BYTES: usize = 256 << 10;
 
-/// A binary log in gzip with the transactions to apply. It has one gzip member for each log that
-/// they come from, so that a log can be taken back.
+/// A gzip-compressed binary log with the transactions to apply. It has one gzip member for each
+/// source log, so that a source log can be removed again.
 pub(super) struct ChangeFile {
     pub file: File,
-    pub filter: EventFilter,
+    pub filter: BinlogEventFilter,
 }
 
 impl ChangeFile {
-    pub(super) fn create(scope: Scope) -> io::Result<Self> {
+    pub(super) fn create(scope: BackupScope) -> io::Result<Self> {
         let mut first_member = GzEncoder::new(tempfile::tempfile()?, Compression::fast());
-        first_member.write_all(&MAGIC)?;
+        first_member.write_all(&BINLOG_MAGIC)?;
         Ok(Self {
             file: first_member.finish()?,
-            filter: EventFilter::new(scope),
+            filter: BinlogEventFilter::new(scope),
         })
     }
 }
 
-/// Follows `history` as far as the candidates, which are in `files`, continue it.
-pub(super) fn follow<'a>(
-    candidates: &'a [Candidate],
+/// Follows `history` as far as the candidates continue it. `files` has the local file of each
+/// candidate.
+pub(super) fn follow_logs<'a>(
+    candidates: &'a [BinlogCandidate],
     files: &[PathBuf],
-    history: History,
+    history: TransactionHistory,
     mut changes: Option<&mut ChangeFile>,
-) -> Result<Route<'a>, LogsError> {
-    let mut route = Route::new(candidates, history);
+) -> Result<BinlogChain<'a>, BinlogError> {
+    let mut route = BinlogChain::new(candidates, history);
     while let Some(mut pass) = route.next_pass() {
-        let (candidate, path) = (&candidates[pass.index()], &files[pass.index()]);
+        let candidate = &candidates[pass.candidate_index()];
+        let path = &files[pass.candidate_index()];
         let Some(changes) = changes.as_deref_mut() else {
             let rejection = read_log(candidate, path, &mut pass, None)?;
-            route.finish(pass, rejection);
+            route.finish_pass(pass, rejection);
             continue;
         };
 
-        let (length, mut filter) = (changes.file.stream_position()?, changes.filter.clone());
-        let mut member = GzEncoder::new(&changes.file, Compression::fast());
-        let rejection = read_log(candidate, path, &mut pass, Some((&mut filter, &mut member)))?;
-        member.finish()?;
-        if route.finish(pass, rejection) {
+        let previous_length = changes.file.stream_position()?;
+        let mut filter = changes.filter.clone();
+        let mut gzip_member = GzEncoder::new(&changes.file, Compression::fast());
+        let rejection = read_log(
+            candidate,
+            path,
+            &mut pass,
+            Some((&mut filter, &mut gzip_member)),
+        )?;
+        gzip_member.finish()?;
+
+        if route.finish_pass(pass, rejection) {
             changes.filter = filter;
         } else {
-            changes.file.set_len(length)?;
-            changes.file.seek(SeekFrom::Start(length))?;
+            changes.file.set_len(previous_length)?;
+            changes.file.seek(SeekFrom::Start(previous_length))?;
         }
     }
+
     Ok(route)
 }
 
 fn read_log(
-    candidate: &Candidate,
+    candidate: &BinlogCandidate,
     path: &Path,
-    pass: &mut Pass,
-    mut output: Option<(&mut EventFilter, &mut dyn io::Write)>,
-) -> Result<Option<Mismatch>, LogsError> {
-    let unusable = |source: LogFileError| LogsError::File {
-        name: candidate.name.log.clone(),
+    pass: &mut BinlogPass,
+    mut output: Option<(&mut BinlogEventFilter, &mut dyn io::Write)>,
+) -> Result<Option<BinlogMismatch>, BinlogError> {
+    let unusable_error = |source: BinlogFileError| BinlogError::UnusableFile {
+        name: candidate.name.log_name.clone(),
         source,
     };
-    let damaged = |error| unusable(LogFileError::Damaged(error));
-    let mut reader = LogReader::open(path).map_err(unusable)?;
-    let mut batch = reader.current().map_err(damaged)?.as_closed();
+    let damaged_error = |error| unusable_error(BinlogFileError::Damaged(error));
+    let mut reader = BinlogReader::open(path).map_err(unusable_error)?;
+    let mut batch = reader
+        .current_event()
+        .map_err(damaged_error)?
+        .with_file_marked_closed();
 
     let mut is_applied = false;
-    while let Some(event) = reader.next_event().map_err(unusable)? {
+    while let Some(event) = reader.next_event().map_err(unusable_error)? {
         match event.kind() {
-            EventKind::Gtid => match pass.treat(&event.transaction().map_err(damaged)?)? {
-                Treatment::Leave => break,
-                Treatment::Reject(mismatch) => return Ok(Some(mismatch)),
-                treatment => is_applied = treatment == Treatment::Apply,
-            },
-            EventKind::Incident => pass.note_incident(event.time().map_err(damaged)?),
+            EventKind::Gtid => {
+                match pass.decide_treatment(&event.transaction().map_err(damaged_error)?)? {
+                    TransactionTreatment::StopReading => break,
+                    TransactionTreatment::Reject(mismatch) => return Ok(Some(mismatch)),
+                    treatment => is_applied = treatment == TransactionTreatment::Apply,
+                }
+            }
+            EventKind::Incident => pass.record_incident(event.time().map_err(damaged_error)?),
             _ => {}
         }
+
         if let Some((filter, writer)) = output.as_mut().filter(|_| is_applied) {
-            filter.push(&event, &mut batch).map_err(damaged)?;
-            if batch.len() >= BATCH_SIZE {
+            filter
+                .filter_event(&event, &mut batch)
+                .map_err(damaged_error)?;
+            if batch.len() >= MIN_BATCH_BYTES {
                 writer.write_all(&batch)?;
                 batch.clear();
             }
         }
     }
+
     if let Some((_, writer)) = output {
         writer.write_all(&batch)?;
     }

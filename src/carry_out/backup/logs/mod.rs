@@ -1,4 +1,5 @@
-//! Binary logs: copied beside a backup, read on this machine, and applied to a temporary server.
+//! Copies binary logs beside a backup, reads them on this machine, and applies them to a temporary
+//! server.
 
 mod collection;
 mod copy;
@@ -10,55 +11,60 @@ mod stored;
 
 use std::io;
 
-use crate::decide::backup::logs::Discontinuity;
-use crate::decide::backup::logs::history::UnusableBase;
-use crate::failure::{Failure, Kind};
+use crate::decide::backup::logs::BinlogDiscontinuity;
+use crate::decide::backup::logs::history::UnusableBackupError;
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 
 use super::storage::StorageError;
 
-pub use collection::{Changes, LogCollection};
+pub use collection::{BinlogChanges, BinlogCollection};
 pub use copy::{CopiedLogs, copy_logs};
-pub use reader::LogFileError;
-pub use stored::StoredLogs;
+pub use reader::BinlogFileError;
+pub use stored::StoredBinlogs;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LogsError {
+pub enum BinlogError {
     #[error(transparent)]
-    Discontinuity(#[from] Discontinuity),
+    Discontinuity(#[from] BinlogDiscontinuity),
     #[error(transparent)]
-    UnusableBase(#[from] UnusableBase),
+    UnusableBase(#[from] UnusableBackupError),
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error("the binary logs of {pod} cannot be read: {why}")]
-    Server { pod: String, why: Why },
+    UnreadableOnServer { pod: String, why: Why },
     #[error("{name} cannot be used: {source}")]
-    File { name: String, source: LogFileError },
+    UnusableFile {
+        name: String,
+        source: BinlogFileError,
+    },
     #[error("a temporary file for binary logs cannot be written: {0}")]
     TemporaryFile(#[from] io::Error),
 }
 
-impl From<LogsError> for Failure {
-    fn from(error: LogsError) -> Self {
+impl From<BinlogError> for Failure {
+    fn from(error: BinlogError) -> Self {
         let message = error.to_string();
         match error {
-            LogsError::Discontinuity(error) => error.into(),
-            LogsError::Storage(error) => error.into(),
-            LogsError::UnusableBase(_) => Self::new(Kind::Refused, message),
-            LogsError::Server {
+            BinlogError::Discontinuity(error) => error.into(),
+            BinlogError::Storage(error) => error.into(),
+            BinlogError::UnusableBase(_) => Self::new(FailureKind::Refused, message),
+            BinlogError::UnreadableOnServer {
                 why: Why::Forbidden(_),
                 ..
-            } => Self::new(Kind::Forbidden, message),
-            LogsError::Server { .. } | LogsError::File { .. } => Self::new(Kind::Other, message),
-            LogsError::TemporaryFile(_) => {
-                Self::new(Kind::Other, message).hint("set TMPDIR to a folder with enough space")
+            } => Self::new(FailureKind::Forbidden, message),
+            BinlogError::UnreadableOnServer { .. } | BinlogError::UnusableFile { .. } => {
+                Self::new(FailureKind::Other, message)
             }
+            BinlogError::TemporaryFile(_) => Self::new(FailureKind::Other, message)
+                .hint("set TMPDIR to a folder with enough space"),
         }
     }
 }
 
-/// Reads whole files without blocking the handling of Ctrl-C.
-async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+/// Runs `work` on its own thread, so that reading whole files does not block the handling of
+/// Ctrl-C.
+async fn run_in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let (sender, result) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || drop(sender.send(work())));
     result.await.expect("the thread sends its result")

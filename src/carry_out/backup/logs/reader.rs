@@ -7,85 +7,89 @@ use std::path::{Path, PathBuf};
 use flate2::read::MultiGzDecoder;
 
 use crate::model::log_event::{
-    DamagedEvent, EventKind, HEADER_LENGTH, LogEvent, MAGIC, event_length,
+    BINLOG_MAGIC, DamagedEvent, EVENT_HEADER_LENGTH, EventKind, LogEvent, event_length,
 };
 use crate::model::log_summary::LogSummary;
 
-use super::in_background;
+use super::run_in_thread;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LogFileError {
+pub enum BinlogFileError {
     #[error("{0}")]
     Unreadable(#[from] io::Error),
     #[error("it is not a binary log")]
-    OtherFormat,
+    NotABinlog,
     #[error("it is encrypted")]
     Encrypted,
     #[error(transparent)]
     Damaged(#[from] DamagedEvent),
 }
 
-pub(super) struct LogReader {
+pub(super) struct BinlogReader {
     input: BufReader<MultiGzDecoder<File>>,
     event: Vec<u8>,
     has_checksums: bool,
-    /// The uncompressed bytes of all complete events so far.
-    size: u64,
+    /// The uncompressed size of all complete events read so far.
+    bytes_read: u64,
 }
 
-impl LogReader {
-    /// Opens a log, and reads its first event: [`Self::current`] is the format description.
-    pub(super) fn open(path: &Path) -> Result<Self, LogFileError> {
+impl BinlogReader {
+    /// Opens a log and reads its first event, so [`Self::current_event`] is the format description.
+    pub(super) fn open(path: &Path) -> Result<Self, BinlogFileError> {
         let mut input = BufReader::with_capacity(256 << 10, MultiGzDecoder::new(File::open(path)?));
-        let mut magic = [0; MAGIC.len()];
+        let mut magic = [0; BINLOG_MAGIC.len()];
         input.read_exact(&mut magic)?;
 
         let mut reader = Self {
             input,
             event: Vec::new(),
             has_checksums: false,
-            size: MAGIC.len() as u64,
+            bytes_read: BINLOG_MAGIC.len() as u64,
         };
-        let first = if magic == MAGIC {
+
+        let first = if magic == BINLOG_MAGIC {
             reader.next_event()?
         } else {
             None
         };
         let description = first.filter(|event| event.kind() == EventKind::FormatDescription);
         reader.has_checksums = description
-            .ok_or(LogFileError::OtherFormat)?
+            .ok_or(BinlogFileError::NotABinlog)?
             .announces_checksums();
+
         Ok(reader)
     }
 
-    pub(super) fn current(&self) -> Result<LogEvent<'_>, DamagedEvent> {
+    pub(super) fn current_event(&self) -> Result<LogEvent<'_>, DamagedEvent> {
         LogEvent::new(&self.event, self.has_checksums)
     }
 
-    /// `None` at the end, also inside of an event: the server may have been writing it.
-    pub(super) fn next_event(&mut self) -> Result<Option<LogEvent<'_>>, LogFileError> {
+    /// Reads the next event. Returns `None` at the end of the file, even in the middle of an event,
+    /// because the server may have been writing it.
+    pub(super) fn next_event(&mut self) -> Result<Option<LogEvent<'_>>, BinlogFileError> {
         self.event.clear();
-        self.read_up_to(HEADER_LENGTH)?;
+        self.fill_event_to(EVENT_HEADER_LENGTH)?;
         let Some(length) = self.event.first_chunk().map(event_length) else {
             return Ok(None);
         };
-        if length < HEADER_LENGTH {
+        if length < EVENT_HEADER_LENGTH {
             return Err(DamagedEvent.into());
         }
-        self.read_up_to(length)?;
+
+        self.fill_event_to(length)?;
         if self.event.len() < length {
             return Ok(None);
         }
 
-        self.size += length as u64;
-        let event = self.current()?;
+        self.bytes_read += length as u64;
+        let event = self.current_event()?;
         match event.kind() {
-            EventKind::StartEncryption => Err(LogFileError::Encrypted),
+            EventKind::StartEncryption => Err(BinlogFileError::Encrypted),
             _ => Ok(Some(event)),
         }
     }
 
-    fn read_up_to(&mut self, length: usize) -> io::Result<usize> {
+    fn fill_event_to(&mut self, length: usize) -> io::Result<usize> {
         let missing = (length - self.event.len()) as u64;
         self.input
             .by_ref()
@@ -94,15 +98,15 @@ impl LogReader {
     }
 }
 
-/// Reads a whole log. Also returns its uncompressed size.
-pub(super) async fn summarize(path: PathBuf) -> Result<(LogSummary, u64), LogFileError> {
-    in_background(move || {
-        let mut reader = LogReader::open(&path)?;
-        let mut summary = LogSummary::new(reader.current()?.time()?);
+/// Reads a whole log, and returns its summary and its uncompressed size.
+pub(super) async fn summarize_log(path: PathBuf) -> Result<(LogSummary, u64), BinlogFileError> {
+    run_in_thread(move || {
+        let mut reader = BinlogReader::open(&path)?;
+        let mut summary = LogSummary::new(reader.current_event()?.time()?);
         while let Some(event) = reader.next_event()? {
-            summary.add(&event)?;
+            summary.add_event(&event)?;
         }
-        Ok((summary, reader.size))
+        Ok((summary, reader.bytes_read))
     })
     .await
 }

@@ -1,78 +1,93 @@
-//! Applies changes to a temporary server.
+//! Applies binary log changes to a temporary server.
 
 use std::io::Seek as _;
 
 use jiff::Timestamp;
 
 use crate::api::Api;
-use crate::api::transfer::send;
-use crate::carry_out::backup::drill::Drill;
-use crate::carry_out::backup::storage::claim::Store;
+use crate::api::transfer::send_file;
 use crate::carry_out::backup::storage::local::LocalStorage;
+use crate::carry_out::backup::storage::pvc::PvcStorage;
+use crate::carry_out::backup::temporary_server::TemporaryServer;
 use crate::carry_out::in_pod;
-use crate::decide::helper::DRILL;
-use crate::model::backup::Backup;
-use crate::model::backup::place::Place;
+use crate::decide::helper::TEMPORARY_SERVER_PATH;
+use crate::model::backup::BackupDescription;
+use crate::model::backup::place::BackupLocation;
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
-use super::{Changes, LogCollection, StoredLogs};
+use super::{BinlogChanges, BinlogCollection, StoredBinlogs};
 
-const REPLAY: &str = include_str!("replay.sh");
+const REPLAY_SCRIPT: &str = include_str!("replay.sh");
 
-impl Drill {
-    /// Finds and applies the changes up to and including the second `until`, for an operation: the
-    /// backup is a local file, a snapshot, or on a PVC that this pod mounts.
+impl TemporaryServer {
+    /// Finds and applies the changes up to and including the second `until`, during an operation.
+    /// The backup is a local file, a snapshot, or on a PVC that this pod mounts.
     ///
     /// # Errors
-    /// The binary logs do not contain all of them, or one cannot be applied.
-    pub async fn advance(
+    /// If the binary logs do not contain all changes, or one cannot be applied.
+    pub async fn roll_forward(
         &self,
         api: &Api,
-        seen: &Snapshot,
-        backup: &Backup,
-        place: &Place,
+        snapshot: &Snapshot,
+        backup: &BackupDescription,
+        place: &BackupLocation,
         until: Timestamp,
     ) -> Result<(), Why> {
         let logs = match place {
-            Place::Local(_) => {
-                LogCollection::read(&StoredLogs::of(&LocalStorage, &place.path()), |_| {}).await
+            BackupLocation::Local(_) => {
+                BinlogCollection::from_stored(
+                    &StoredBinlogs::for_backup(&LocalStorage, &place.path()),
+                    |_| {},
+                )
+                .await
             }
-            Place::Claim(on) => {
-                let store = Store::at(api, self.pod.clone()).of_claim(&on.claim);
-                LogCollection::read(&StoredLogs::of(&store, &place.path()), |_| {}).await
+            BackupLocation::Pvc(on_pvc) => {
+                let store =
+                    PvcStorage::for_reading(api, self.pod.clone()).with_pvc_name(&on_pvc.claim);
+                BinlogCollection::from_stored(
+                    &StoredBinlogs::for_backup(&store, &place.path()),
+                    |_| {},
+                )
+                .await
             }
-            _ => LogCollection::empty(),
+            _ => BinlogCollection::empty(),
         };
         let logs = logs.map_err(|error| Why::Failed(error.to_string()))?;
-        let changes = logs.changes_until(api, seen, backup, until, |_| {}).await;
-        self.replay(&changes.map_err(|failure| Why::Failed(failure.message))?)
+
+        let changes = logs
+            .changes_until(api, snapshot, backup, until, |_| {})
+            .await;
+        self.replay_changes(&changes.map_err(|failure| Why::Failed(failure.message))?)
             .await
     }
 
-    /// Applies the changes, and checks that the session has ended with the last one.
+    /// Applies the changes, and checks that the last one was the last that the session ran.
     ///
     /// # Errors
-    /// One cannot be applied.
-    pub async fn replay(&self, changes: &Changes) -> Result<(), Why> {
-        let Some(last) = &changes.history.last else {
+    /// If a change cannot be applied.
+    pub async fn replay_changes(&self, changes: &BinlogChanges) -> Result<(), Why> {
+        let Some(last) = &changes.history.last_applied else {
             return Ok(());
         };
-        let unreadable = |error| {
+
+        let read_error = |error| {
             Why::Failed(format!(
                 "the temporary file with the changes cannot be read: {error}"
             ))
         };
         let mut file = &changes.file.file;
-        file.rewind().map_err(unreadable)?;
+        file.rewind().map_err(read_error)?;
 
-        let (size, last) = (
-            file.metadata().map_err(unreadable)?.len().to_string(),
-            last.gtid.to_string(),
-        );
-        let settings = [("volume", DRILL), ("size", &size), ("last", &last)];
-        let script = in_pod::script(self.api(), &settings, &[REPLAY], "replay");
-        let sent = send(self.api(), &self.pod, &script, &mut file, in_pod::DONE).await;
-        sent.map_err(|cut| cut.why(unreadable))
+        let size = file.metadata().map_err(read_error)?.len().to_string();
+        let last = last.gtid.to_string();
+        let settings = [
+            ("volume", TEMPORARY_SERVER_PATH),
+            ("size", &size),
+            ("last", &last),
+        ];
+        let script = in_pod::build_sql_script(self.api(), &settings, &[REPLAY_SCRIPT], "replay");
+        let sent = send_file(self.api(), &self.pod, &script, &mut file, in_pod::DONE_LINE).await;
+        sent.map_err(|cut| cut.into_why(read_error))
     }
 }

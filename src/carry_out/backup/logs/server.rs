@@ -7,23 +7,23 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::api::transfer::{Cut, receive, value};
+use crate::api::transfer::{TransferError, find_reported_value, receive_file};
 use crate::api::{Api, PodRef};
-use crate::carry_out::backup::SEND;
+use crate::carry_out::backup::SEND_SCRIPT;
 use crate::carry_out::in_pod;
 use crate::model::fact::Why;
 use crate::model::log_event::creation_time;
 use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs};
 
-use super::LogsError;
-use super::reader::{LogFileError, summarize};
+use super::BinlogError;
+use super::reader::{BinlogFileError, summarize_log};
 
-const BINLOG: &str = include_str!("binlog.sh");
+const BINLOG_SCRIPT: &str = include_str!("binlog.sh");
 
 /// The time limit for listing the logs; there may be thousands.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
 
-pub(super) struct LogServer<'a> {
+pub(super) struct BinlogServer<'a> {
     pub api: &'a Api,
     pub pod: PodRef,
 }
@@ -34,38 +34,40 @@ pub(super) struct FetchedLog {
     pub was_decrypted: bool,
 }
 
-impl LogServer<'_> {
-    /// `is_synchronous`: a Galera member first applies what the others have committed.
-    pub(super) async fn list(&self, is_synchronous: bool) -> Result<ServerLogs, LogsError> {
-        let settings = [("sync_wait", if is_synchronous { "1" } else { "0" })];
-        let script = in_pod::script(self.api, &settings, &[BINLOG], "list_logs");
-        let printed = in_pod::printed(self.api, &self.pod, &script, LISTING_TIMEOUT).await;
-        let printed = printed.map_err(|why| self.error(why))?;
-        parse_listing(&printed)
-            .ok_or_else(|| self.error(Why::Failed("their list is incomplete".to_owned())))
+impl BinlogServer<'_> {
+    /// Lists the binary logs. With `should_sync`, a Galera member first applies what the others
+    /// have committed.
+    pub(super) async fn list_logs(&self, should_sync: bool) -> Result<ServerLogs, BinlogError> {
+        let settings = [("sync_wait", if should_sync { "1" } else { "0" })];
+        let script = in_pod::build_sql_script(self.api, &settings, &[BINLOG_SCRIPT], "list_logs");
+        let output =
+            in_pod::run_script_for_text(self.api, &self.pod, &script, LISTING_TIMEOUT).await;
+        let output = output.map_err(|why| self.server_error(why))?;
+        parse_listing(&output)
+            .ok_or_else(|| self.server_error(Why::Failed("their list is incomplete".to_owned())))
     }
 
-    /// Copies a log, as far as it was listed, to the local gzip file `to`.
-    pub(super) async fn fetch(
+    /// Copies a log, up to the size that was listed, to the local gzip file `destination`.
+    pub(super) async fn fetch_log(
         &self,
         logs: &ServerLogs,
         log: &ServerLog,
-        to: &Path,
-    ) -> Result<FetchedLog, LogsError> {
+        destination: &Path,
+    ) -> Result<FetchedLog, BinlogError> {
         let mut was_decrypted = logs.is_encrypted;
         loop {
-            self.receive(log, was_decrypted, to).await?;
-            match summarize(to.to_owned()).await {
+            self.download_log(log, was_decrypted, destination).await?;
+            match summarize_log(destination.to_owned()).await {
                 Ok((summary, _)) => {
                     return Ok(FetchedLog {
                         summary,
                         was_decrypted,
                     });
                 }
-                // The server has encrypted its logs before its last restart.
-                Err(LogFileError::Encrypted) if !was_decrypted => was_decrypted = true,
+                // The server encrypted its logs before its last restart.
+                Err(BinlogFileError::Encrypted) if !was_decrypted => was_decrypted = true,
                 Err(source) => {
-                    return Err(LogsError::File {
+                    return Err(BinlogError::UnusableFile {
                         name: format!("{} of {}", log.name, self.pod.name),
                         source,
                     });
@@ -74,46 +76,52 @@ impl LogServer<'_> {
         }
     }
 
-    async fn receive(&self, log: &ServerLog, decrypts: bool, to: &Path) -> Result<(), LogsError> {
+    async fn download_log(
+        &self,
+        log: &ServerLog,
+        should_decrypt: bool,
+        destination: &Path,
+    ) -> Result<(), BinlogError> {
         let size = log.size.to_string();
         let settings = [
             ("log", log.name.as_str()),
             ("size", &size),
             ("packer", "gzip"),
         ];
-        let call = if decrypts {
+        let function = if should_decrypt {
             "send_decrypted_log"
         } else {
             "send_log"
         };
-        let script = in_pod::script(self.api, &settings, &[SEND, BINLOG], call);
+        let script =
+            in_pod::build_sql_script(self.api, &settings, &[SEND_SCRIPT, BINLOG_SCRIPT], function);
 
-        let mut file = File::create(to)?;
-        match receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
+        let mut file = File::create(destination)?;
+        match receive_file(self.api, &self.pod, &script, async |bytes: &[u8]| {
             file.write_all(bytes)
         })
         .await
         {
             Ok(_) => Ok(()),
-            Err(Cut::Local(error)) => Err(error.into()),
-            Err(Cut::Remote(why)) => Err(self.error(why)),
+            Err(TransferError::Local(error)) => Err(error.into()),
+            Err(TransferError::Remote(why)) => Err(self.server_error(why)),
         }
     }
 
-    fn error(&self, why: Why) -> LogsError {
-        LogsError::Server {
+    fn server_error(&self, why: Why) -> BinlogError {
+        BinlogError::UnreadableOnServer {
             pod: self.pod.name.clone(),
             why,
         }
     }
 }
 
-/// Reads the output of `list_logs`.
-fn parse_listing(printed: &str) -> Option<ServerLogs> {
-    let mut server = value(printed, "server")?.split_whitespace();
-    let files = printed
+/// Parses the output of the shell function `list_logs`.
+fn parse_listing(output: &str) -> Option<ServerLogs> {
+    let mut server_fields = find_reported_value(output, "server")?.split_whitespace();
+    let files = output
         .lines()
-        .filter_map(|line| value(line, "log"))
+        .filter_map(|line| find_reported_value(line, "log"))
         .map(|line| {
             let [size, head, start, name] = line.splitn(4, '|').collect::<Vec<_>>()[..] else {
                 return None;
@@ -124,14 +132,15 @@ fn parse_listing(printed: &str) -> Option<ServerLogs> {
             Some(ServerLog {
                 name: name.to_owned(),
                 size: size.parse().ok()?,
-                created: creation_time(&head.collect::<Option<Vec<u8>>>()?)?,
+                created_at: creation_time(&head.collect::<Option<Vec<u8>>>()?)?,
                 start: start.parse().ok()?,
             })
         });
+
     Some(ServerLogs {
-        server_id: server.next()?.parse().ok()?,
-        listed: Timestamp::from_second(server.next()?.parse().ok()?).ok()?,
-        is_encrypted: server.next()? != "0",
+        server_id: server_fields.next()?.parse().ok()?,
+        listed_at: Timestamp::from_second(server_fields.next()?.parse().ok()?).ok()?,
+        is_encrypted: server_fields.next()? != "0",
         files: files.collect::<Option<_>>()?,
     })
 }

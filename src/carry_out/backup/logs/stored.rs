@@ -7,36 +7,36 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::carry_out::backup::storage::Storage;
-use crate::model::log_summary::{FOLDER_EXTENSION, StoredLogName, UNTIL_FILE};
+use crate::model::log_summary::{BINLOG_FOLDER_EXTENSION, COPIED_UNTIL_FILE, StoredLogName};
 
-use super::LogsError;
+use super::BinlogError;
 
-const PIECE_SIZE: usize = 1 << 20;
+const UPLOAD_BUFFER_SIZE: usize = 1 << 20;
 
-pub struct StoredLogs<'a> {
+pub struct StoredBinlogs<'a> {
     storage: &'a dyn Storage,
     folder: String,
 }
 
-impl<'a> StoredLogs<'a> {
-    /// Those of the backup at `path`.
+impl<'a> StoredBinlogs<'a> {
+    /// Refers to the stored logs of the backup at `path`.
     #[must_use]
-    pub fn of(storage: &'a dyn Storage, path: &str) -> Self {
+    pub fn for_backup(storage: &'a dyn Storage, path: &str) -> Self {
         Self {
             storage,
-            folder: format!("{path}{FOLDER_EXTENSION}"),
+            folder: format!("{path}{BINLOG_FOLDER_EXTENSION}"),
         }
     }
 
-    /// How messages name the folder.
+    /// Returns the name of the folder for messages.
     #[must_use]
-    pub fn display(&self) -> String {
-        self.storage.display(&self.folder)
+    pub fn display_name(&self) -> String {
+        self.storage.display_name(&self.folder)
     }
 
-    /// The logs, by server and number.
-    pub(super) async fn names(&self) -> Result<Vec<StoredLogName>, LogsError> {
-        let files = self.storage.list(&self.folder).await?;
+    /// Lists the stored logs, sorted by server and number.
+    pub(super) async fn list_names(&self) -> Result<Vec<StoredLogName>, BinlogError> {
+        let files = self.storage.list_files(&self.folder).await?;
         let mut names: Vec<_> = files
             .iter()
             .filter_map(|file| StoredLogName::parse(&file.name))
@@ -45,70 +45,86 @@ impl<'a> StoredLogs<'a> {
         Ok(names)
     }
 
-    /// When the last complete copy began. `None`: none has ended, or its record is damaged.
-    pub(super) async fn copied(&self) -> Result<Option<Timestamp>, LogsError> {
-        let path = self.path(UNTIL_FILE);
-        if self.storage.find(&path).await?.is_none() {
+    /// Returns when the last complete copy began, or `None` if no copy has finished or its record
+    /// is damaged.
+    pub(super) async fn last_copied_at(&self) -> Result<Option<Timestamp>, BinlogError> {
+        let path = self.path_of(COPIED_UNTIL_FILE);
+        if self.storage.find_file(&path).await?.is_none() {
             return Ok(None);
         }
+
         let mut text = Vec::new();
-        self.storage.read(&path, &mut text).await?;
+        self.storage.read_file(&path, &mut text).await?;
         Ok(String::from_utf8_lossy(&text).trim().parse().ok())
     }
 
-    pub(super) async fn record_copy(&self, began: Timestamp) -> Result<(), LogsError> {
+    pub(super) async fn record_copy(&self, started_at: Timestamp) -> Result<(), BinlogError> {
         Ok(self
             .storage
-            .write(&self.path(UNTIL_FILE), format!("{began}\n").as_bytes())
+            .write_file(
+                &self.path_of(COPIED_UNTIL_FILE),
+                format!("{started_at}\n").as_bytes(),
+            )
             .await?)
     }
 
-    /// A local file with this log: the stored one, or a copy in `temporary`.
+    /// Returns a local file with this log: the stored file itself, or a copy in `temp_dir`.
     pub(super) async fn local_file(
         &self,
         name: &StoredLogName,
-        temporary: &Path,
-    ) -> Result<PathBuf, LogsError> {
-        let path = self.path(&name.file());
+        temp_dir: &Path,
+    ) -> Result<PathBuf, BinlogError> {
+        let path = self.path_of(&name.file_name());
         if self.storage.is_local() {
             return Ok(path.into());
         }
-        let copy = temporary.join(name.file());
-        self.storage.read(&path, &mut File::create(&copy)?).await?;
+
+        let copy = temp_dir.join(name.file_name());
+        self.storage
+            .read_file(&path, &mut File::create(&copy)?)
+            .await?;
         Ok(copy)
     }
 
     /// Stores the local `file` as this log, and returns its size.
-    pub(super) async fn store(&self, name: &StoredLogName, file: &Path) -> Result<u64, LogsError> {
+    pub(super) async fn store_log(
+        &self,
+        name: &StoredLogName,
+        file: &Path,
+    ) -> Result<u64, BinlogError> {
         let mut file = File::open(file)?;
         let size = file.metadata()?.len();
-        let mut writer = self.storage.create(&self.path(&name.file()), size).await?;
-        let mut piece = vec![0; PIECE_SIZE];
-        while let length @ 1.. = file.read(&mut piece)? {
-            writer.write(&piece[..length]).await?;
+        let mut writer = self
+            .storage
+            .create_file(&self.path_of(&name.file_name()), size)
+            .await?;
+
+        let mut buffer = vec![0; UPLOAD_BUFFER_SIZE];
+        while let length @ 1.. = file.read(&mut buffer)? {
+            writer.write(&buffer[..length]).await?;
         }
+
         writer.finish().await?;
         Ok(size)
     }
 
-    /// Copies all of them to another folder.
-    ///
-    /// # Errors
-    /// One of the storages has failed.
-    pub async fn copy_to(&self, other: &StoredLogs<'_>) -> Result<(), LogsError> {
-        let (temporary, copied) = (tempfile::tempdir()?, self.copied().await?);
-        for name in self.names().await? {
+    /// Copies all stored logs to another folder.
+    pub async fn copy_to(&self, other: &StoredBinlogs<'_>) -> Result<(), BinlogError> {
+        let temp_dir = tempfile::tempdir()?;
+        let last_copy = self.last_copied_at().await?;
+        for name in self.list_names().await? {
             other
-                .store(&name, &self.local_file(&name, temporary.path()).await?)
+                .store_log(&name, &self.local_file(&name, temp_dir.path()).await?)
                 .await?;
         }
-        match copied {
-            Some(began) => other.record_copy(began).await,
+
+        match last_copy {
+            Some(started_at) => other.record_copy(started_at).await,
             None => Ok(()),
         }
     }
 
-    fn path(&self, file: &str) -> String {
+    fn path_of(&self, file: &str) -> String {
         format!("{}/{file}", self.folder)
     }
 }

@@ -1,4 +1,4 @@
-//! The steps of a restore into the databases in use.
+//! The steps of a restore directly into the live databases.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,108 +6,114 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 
 use crate::api::PodRef;
-use crate::api::writes::Denied;
-use crate::carry_out::act::Hands;
-use crate::carry_out::backup::schemas::Schemas;
-use crate::carry_out::backup::{Order, To, contents, events};
-use crate::carry_out::drain::release;
-use crate::carry_out::server::{close, open};
-use crate::decide::backup::source::Awaited;
-use crate::decide::operation::learned::Saved;
-use crate::decide::operation::restore::staged::StepResult;
-use crate::decide::operation::task::Task;
-use crate::decide::restore::job::{RestoreJob, Situation};
-use crate::decide::restore::scope::{Scope, Selection};
-use crate::decide::restore::script::Pass;
-use crate::decide::restore::survey::Survey;
-use crate::model::backup::{Dump, is_database_name};
-use crate::model::dump::inventory::Inventory;
-use crate::model::dump::{ReadOptions, quote_name};
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::backup::schemas::ServerSchemas;
+use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
+use crate::carry_out::drain::kill_client_connections;
+use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::server::{make_read_only, make_writable};
+use crate::decide::backup::source::CatchUpTarget;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::plan::action_results::SavedDatabases;
+use crate::decide::operation::restore::staged::RestoreStepResult;
+use crate::decide::restore::job::{RestoreJob, RestoreSituation};
+use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
+use crate::decide::restore::script::LoadPass;
+use crate::decide::restore::survey::ClusterSurvey;
+use crate::model::backup::{BackupFileInfo, is_database_name};
+use crate::model::dump::inventory::DumpInventory;
+use crate::model::dump::{DumpReadOptions, quote_name};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::session::Session;
-use super::survey::survey;
-use super::{Restorer, StepError, scan_unchanged};
+use super::session::RestoreSession;
+use super::survey::survey_cluster;
+use super::{RestoreStepError, Restorer, scan_unchanged_dump};
 
-impl Hands<'_> {
+impl StepExecutor<'_> {
     /// Makes all `ordinals` read-only or writable, at the same time.
-    pub(in crate::carry_out) async fn seal(
+    pub(in crate::carry_out) async fn set_read_only_on_members(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinals: &[Ordinal],
         read_only: bool,
-    ) -> Result<(), Denied> {
-        let set = &seen.objects.stateful_set;
-        let one = async |ordinal: &Ordinal| {
-            let pod = PodRef::of(set, *ordinal);
+    ) -> Result<(), ChangeFailure> {
+        let stateful_set = &snapshot.objects.stateful_set;
+        let set_on_member = async |ordinal: &Ordinal| {
+            let pod = PodRef::for_member(stateful_set, *ordinal);
             if read_only {
-                close(self.api, &pod).await
+                make_read_only(self.api, &pod).await
             } else {
-                open(self.api, &pod).await
+                make_writable(self.api, &pod).await
             }
         };
-        try_join_all(ordinals.iter().map(one)).await.map(drop)
+        try_join_all(ordinals.iter().map(set_on_member))
+            .await
+            .map(drop)
     }
 
-    /// Saves those of the databases that there are.
-    pub(in crate::carry_out) async fn save(
+    /// Dumps those of the named databases that exist to a local file.
+    pub(in crate::carry_out) async fn save_databases(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         names: &[String],
         file: &str,
-    ) -> Result<Saved, Denied> {
-        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        let mut there = contents(self.api, &pod, &Awaited::Nothing).await?;
-        there
+    ) -> Result<SavedDatabases, ChangeFailure> {
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let mut existing = read_server_contents(self.api, &pod, &CatchUpTarget::Nothing).await?;
+        existing
             .databases
             .retain(|database| names.contains(&database.name));
-        if there.databases.is_empty() {
-            return Ok(Saved {
+        if existing.databases.is_empty() {
+            return Ok(SavedDatabases {
                 dump: None,
                 databases: Vec::new(),
             });
         }
-        let names = there
+
+        let names = existing
             .databases
             .iter()
             .map(|database| database.name.clone())
             .collect();
-        let failed = |why: Why| Denied::Refused(why.to_string());
-        there.events = events(self.api, seen).await;
-        let mut order = Order::of(self.api, seen, ordinal, self.clock).map_err(failed)?;
-        order.contents = there;
-        order.contents.is_replaced_data = true;
-        order.options.is_frozen = true;
-        let backup = order
-            .make(To::Local(Path::new(file)), |_| {})
+        let to_denied = |why: Why| ChangeFailure::Rejected(why.to_string());
+        existing.events = read_enabled_events(self.api, snapshot).await;
+        let mut task =
+            BackupTask::for_member(self.api, snapshot, ordinal, self.clock).map_err(to_denied)?;
+        task.contents = existing;
+        task.contents.is_replaced_data = true;
+        task.options.is_write_free = true;
+
+        let backup = task
+            .create_local_file(Path::new(file), |_| {})
             .await
-            .map_err(failed)?;
-        Ok(Saved {
-            dump: Some(backup.dump),
+            .map_err(to_denied)?;
+        Ok(SavedDatabases {
+            dump: Some(backup.file),
             databases: names,
         })
     }
 
-    /// Drops databases, and loads a dump into those in use. All others follow by replication.
-    pub(in crate::carry_out) async fn load(
+    /// Drops databases, and loads a dump into the live databases of one server. The other servers
+    /// follow by replication.
+    pub(in crate::carry_out) async fn load_dump_in_place(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
-        (file, dump): (&str, Option<&Dump>),
-        names: &[String],
-        drops: &[String],
-    ) -> Result<StepResult, Denied> {
-        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        let mut session = Session::open(self.api, &pod).await?;
-        let survey = survey(self.api, seen, ordinal, &[]).await?;
+        (file, dump): (&str, Option<&BackupFileInfo>),
+        expected_databases: &[String],
+        databases_to_drop: &[String],
+    ) -> Result<RestoreStepResult, ChangeFailure> {
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let mut session = RestoreSession::open(self.api, &pod).await?;
+        let survey = survey_cluster(self.api, snapshot, ordinal, &[]).await?;
         // An open transaction would delay DROP DATABASE.
-        release(&mut session.connection).await?;
+        kill_client_connections(&mut session.connection).await?;
 
-        // The journal of an earlier release may name folders that are no databases.
-        for name in drops
+        // The journal of an earlier release may name folders that are not databases.
+        for name in databases_to_drop
             .iter()
             .filter(|name| survey.databases.contains_key(*name))
         {
@@ -115,34 +121,36 @@ impl Hands<'_> {
                 .execute(&format!("DROP DATABASE {}", quote_name(name)))
                 .await?;
         }
+
         let Some(dump) = dump else {
-            return Ok(StepResult::Done(Vec::new()));
+            return Ok(RestoreStepResult::Done(Vec::new()));
         };
 
-        let planned = match &self.task {
-            Some(Task::Restoring(restoring)) => {
+        let planned_job = match &self.task {
+            Some(Task::InPlaceRestore(restoring)) => {
                 restoring.job.as_ref().filter(|job| job.file == file)
             }
             _ => None,
         };
-        let job = match planned {
+        let job = match planned_job {
             Some(job) => job.clone(),
-            None => whole_backup_job(seen, ordinal, (file, dump), survey).await?,
+            None => job_for_whole_backup(snapshot, ordinal, (file, dump), survey).await?,
         };
+
         let remarks = self
-            .restorer(seen, ordinal, &job)
+            .restorer(snapshot, ordinal, &job)
             .load_in_place(&mut session)
             .await?;
 
-        let schemas = Schemas::read(self.api, &pod, &mut session.connection).await?;
-        let is_expected = |name: &&String| planned.is_none() && is_database_name(name);
-        match names
+        let schemas = ServerSchemas::read(self.api, &pod, &mut session.connection).await?;
+        let is_expected = |name: &&String| planned_job.is_none() && is_database_name(name);
+        match expected_databases
             .iter()
             .filter(is_expected)
             .find(|name| !schemas.contains(name))
         {
-            None => Ok(StepResult::Done(remarks)),
-            Some(missing) => Err(Denied::Refused(format!(
+            None => Ok(RestoreStepResult::Done(remarks)),
+            Some(missing) => Err(ChangeFailure::Rejected(format!(
                 "{} has no database {missing} after the dump was loaded",
                 pod.name
             ))),
@@ -150,21 +158,21 @@ impl Hands<'_> {
     }
 }
 
-/// The job for a backup of our own that is loaded as it is: a saved file, or that of a restore that
-/// an earlier release has begun.
-async fn whole_backup_job(
-    seen: &Snapshot,
+/// Builds the job that loads one of this plugin's backups unchanged: a saved file, or the backup of
+/// a restore that an earlier release began.
+async fn job_for_whole_backup(
+    snapshot: &Snapshot,
     ordinal: Ordinal,
-    (file, dump): (&str, &Dump),
-    survey: Survey,
-) -> Result<RestoreJob, StepError> {
-    let read_options = ReadOptions::default();
-    let inventory = scan_unchanged(file, dump, &read_options).await?;
-    let selection = Selection::default();
-    let scope = Scope::new("unused", &selection, &inventory, &survey)
-        .map_err(|error| Denied::Refused(format!("{file} cannot be loaded: {error}")))?;
+    (file, dump): (&str, &BackupFileInfo),
+    survey: ClusterSurvey,
+) -> Result<RestoreJob, RestoreStepError> {
+    let read_options = DumpReadOptions::default();
+    let inventory = scan_unchanged_dump(file, dump, &read_options).await?;
+    let selection = RestoreSelection::default();
+    let scope = RestoreScope::new("unused", &selection, &inventory, &survey)
+        .map_err(|error| ChangeFailure::Rejected(format!("{file} cannot be loaded: {error}")))?;
 
-    let situation = Situation {
+    let situation = RestoreSituation {
         file: file.to_owned(),
         dump: dump.clone(),
         read_options,
@@ -173,15 +181,19 @@ async fn whole_backup_job(
         selection,
         scope,
     };
-    let mut job = RestoreJob::new(&situation, seen, ordinal);
+    let mut job = RestoreJob::new(&situation, snapshot, ordinal);
     job.accounts.clear();
     Ok(job)
 }
 
 impl Restorer<'_> {
-    async fn load_in_place(&self, session: &mut Session) -> Result<Vec<String>, StepError> {
-        let inventory = self.inventory().await?;
-        self.change_settings(|setting| &setting.during).await?;
+    async fn load_in_place(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Vec<String>, RestoreStepError> {
+        let inventory = self.load_inventory().await?;
+        self.change_settings(|setting| &setting.temporary_value)
+            .await?;
         let loaded = self.load_with_accounts(session, &inventory).await;
         let reverted = self.revert_settings(session).await;
         Ok([loaded?, reverted?].concat())
@@ -189,12 +201,12 @@ impl Restorer<'_> {
 
     async fn load_with_accounts(
         &self,
-        session: &mut Session,
-        inventory: &Arc<Inventory>,
-    ) -> Result<Vec<String>, StepError> {
+        session: &mut RestoreSession,
+        inventory: &Arc<DumpInventory>,
+    ) -> Result<Vec<String>, RestoreStepError> {
         for database in &self.job.scope.databases {
             let name = quote_name(&database.target);
-            match session.database_options(&database.target).await? {
+            match session.read_database_options(&database.target).await? {
                 Some(options) if database.is_replaced => {
                     session
                         .execute(&format!("CREATE OR REPLACE DATABASE {name} {options}"))
@@ -207,7 +219,7 @@ impl Restorer<'_> {
 
         // A view on a view requires its definer. Grants on tables fail now, and are repeated.
         self.create_accounts(session, inventory).await?;
-        let control = quote_name(&self.job.scope.control);
+        let control = quote_name(&self.job.scope.control_database);
         if self.job.copies_system_tables {
             session
                 .execute(&format!("CREATE OR REPLACE DATABASE {control}"))
@@ -215,7 +227,8 @@ impl Restorer<'_> {
         }
 
         let loaded = async {
-            self.run_pass(inventory, Pass::InPlace, Vec::new()).await?;
+            self.run_pass(inventory, LoadPass::InPlace, Vec::new())
+                .await?;
             let remarks = self.create_accounts(session, inventory).await?;
             Ok([remarks, self.copy_system_tables(session, inventory).await?].concat())
         }

@@ -12,147 +12,153 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::transfer::checksum;
-use crate::api::writes::Denied;
+use crate::api::transfer::size_and_sha256;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::carry_out::act::Hands;
-use crate::carry_out::server::told;
-use crate::decide::operation::restore::staged::{RestoreStep, StagedRestore, StepResult};
-use crate::decide::operation::task::Task;
+use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::server::execute_idempotent;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::restore::staged::{RestoreStep, RestoreStepResult, StagedRestore};
 use crate::decide::restore::job::{RestoreJob, TemporarySetting};
-use crate::decide::restore::script::{Pass, Translator};
-use crate::decide::restore::swap::Marker;
-use crate::model::backup::Dump;
-use crate::model::dump::inventory::Inventory;
-use crate::model::dump::{DumpError, ReadOptions, Sql};
+use crate::decide::restore::script::{LoadPass, LoadPassTranslator};
+use crate::decide::restore::swap::RestoreMarker;
+use crate::model::backup::BackupFileInfo;
+use crate::model::dump::inventory::DumpInventory;
+use crate::model::dump::{DumpError, DumpReadOptions, OutgoingStatement};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::process::Clock;
 
-use super::loader::{LoadError, load};
+use super::loader::{LoadError, load_statements};
 use super::reader::read_dump;
-use session::Session;
+use session::RestoreSession;
 
-/// How long replicas may take to apply functions, before their setting is reverted. In seconds.
-const REPLICA_TIMEOUT: u32 = 3600;
+/// How long replicas may take to apply the restored functions before their temporary setting is
+/// reverted.
+const REPLICA_APPLY_TIMEOUT_SECONDS: u32 = 3600;
 
-/// Why a step has not reached its end.
+/// Why a step of a logical restore did not complete.
 #[derive(Debug, thiserror::Error)]
-enum StepError {
+enum RestoreStepError {
     #[error(transparent)]
     Load(#[from] LoadError),
     #[error("a request has failed")]
-    Request(Denied),
+    Request(ChangeFailure),
 }
 
-impl From<Denied> for StepError {
-    fn from(denied: Denied) -> Self {
+impl From<ChangeFailure> for RestoreStepError {
+    fn from(denied: ChangeFailure) -> Self {
         Self::Request(denied)
     }
 }
 
-impl From<StepError> for Denied {
-    fn from(error: StepError) -> Self {
+impl From<RestoreStepError> for ChangeFailure {
+    fn from(error: RestoreStepError) -> Self {
         match error {
-            StepError::Request(denied) => denied,
-            StepError::Load(error) => Self::Refused(error.to_string()),
+            RestoreStepError::Request(denied) => denied,
+            RestoreStepError::Load(error) => Self::Rejected(error.to_string()),
         }
     }
 }
 
-/// A restore, and the server that it is loaded into.
+/// Runs the steps of one logical restore on the server that it is loaded into.
 struct Restorer<'a> {
     api: &'a Api,
-    seen: &'a Snapshot,
+    snapshot: &'a Snapshot,
     clock: Clock,
     ordinal: Ordinal,
     pod: PodRef,
     job: &'a RestoreJob,
 }
 
-impl Hands<'_> {
+impl StepExecutor<'_> {
     /// Carries out one step of a restore through staging databases.
-    pub(in crate::carry_out) async fn restore_step(
+    pub(in crate::carry_out) async fn run_restore_step(
         &self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         step: RestoreStep,
-    ) -> Result<StepResult, Denied> {
-        let Some(Task::Staging(restore)) = &self.task else {
-            return Err(Denied::Refused(
+    ) -> Result<RestoreStepResult, ChangeFailure> {
+        let Some(Task::StagedRestore(restore)) = &self.task else {
+            return Err(ChangeFailure::Rejected(
                 "the journal describes no restore".to_owned(),
             ));
         };
-        let restorer = self.restorer(seen, ordinal, &restore.job);
+        let restorer = self.restorer(snapshot, ordinal, &restore.job);
 
-        match restorer.run(restore, step).await {
-            Err(StepError::Load(error @ LoadError::Rejected { .. }))
-                if step < RestoreStep::Finish && !swap::is_blocked(&error) =>
+        match restorer.run_step(restore, step).await {
+            Err(RestoreStepError::Load(error @ LoadError::Rejected { .. }))
+                if step < RestoreStep::Finish && !swap::is_lock_error(&error) =>
             {
-                Ok(StepResult::Rejected(
+                Ok(RestoreStepResult::Rejected(
                     restore.job.scope.with_target_names(&error.to_string()),
                 ))
             }
-            result => result.map_err(Denied::from),
+            result => result.map_err(ChangeFailure::from),
         }
     }
 
     fn restorer<'a>(
         &'a self,
-        seen: &'a Snapshot,
+        snapshot: &'a Snapshot,
         ordinal: Ordinal,
         job: &'a RestoreJob,
     ) -> Restorer<'a> {
         Restorer {
             api: self.api,
-            seen,
+            snapshot,
             clock: self.clock,
             ordinal,
-            pod: PodRef::of(&seen.objects.stateful_set, ordinal),
+            pod: PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
             job,
         }
     }
 }
 
 impl Restorer<'_> {
-    async fn run(
+    async fn run_step(
         &self,
         restore: &StagedRestore,
         step: RestoreStep,
-    ) -> Result<StepResult, StepError> {
+    ) -> Result<RestoreStepResult, RestoreStepError> {
         use RestoreStep::{
             Append, Discard, Finish, SaveReplaced, SaveReverted, Stage, Swap, SwapBack,
         };
 
-        let mut session = Session::open(self.api, &self.pod).await?;
-        let marker = self.marker(&mut session).await?;
+        let mut session = RestoreSession::open(self.api, &self.pod).await?;
+        let marker = self.read_marker(&mut session).await?;
         if matches!(step, Stage | Swap | Append | SwapBack) {
-            self.change_settings(|setting| &setting.during).await?;
+            self.change_settings(|setting| &setting.temporary_value)
+                .await?;
         }
 
-        let repeat = |earlier| StepResult::ContinueAt(Some(earlier), Vec::new());
+        let go_back_to =
+            |earlier_step| RestoreStepResult::ContinueAt(Some(earlier_step), Vec::new());
         let remarks = match (step, marker) {
-            (Stage, Some(_)) | (SaveReverted, None | Some(Marker::Staged)) => Vec::new(),
-            (Swap | SaveReplaced | Append, None) => return Ok(repeat(Stage)),
+            (Stage, Some(_)) | (SaveReverted, None | Some(RestoreMarker::Staged)) => Vec::new(),
+            (Swap | SaveReplaced | Append, None) => return Ok(go_back_to(Stage)),
             // Only an earlier attempt of this step may have dropped the marker.
-            (Finish, None) if !restore.repeats_finish => return Ok(repeat(Stage)),
-            (SaveReplaced | Append | Finish, Some(Marker::Staged)) => {
-                return Ok(repeat(Swap));
+            (Finish, None) if !restore.is_repeating_finish => return Ok(go_back_to(Stage)),
+            (SaveReplaced | Append | Finish, Some(RestoreMarker::Staged)) => {
+                return Ok(go_back_to(Swap));
             }
-            (SaveReverted | Discard, Some(Marker::Swapped)) => {
-                return Ok(repeat(SwapBack));
+            (SaveReverted | Discard, Some(RestoreMarker::Swapped)) => {
+                return Ok(go_back_to(SwapBack));
             }
-            (Stage, None) => self.stage(&mut session).await.map(|()| Vec::new())?,
-            (Swap, Some(marker)) => return self.swap(&mut session, marker).await,
+            (Stage, None) => self
+                .load_into_staging(&mut session)
+                .await
+                .map(|()| Vec::new())?,
+            (Swap, Some(marker)) => return self.swap_tables(&mut session, marker).await,
             (SaveReplaced, _) => {
-                self.save_replaced(&mut session, &restore.file_of(step))
+                self.save_replaced_tables(&mut session, &restore.save_file_of(step))
                     .await?
             }
-            (Append, _) => self.append(&mut session).await?,
+            (Append, _) => self.append_rows(&mut session).await?,
             (SwapBack, marker) => self.swap_back(&mut session, marker).await?,
             (SaveReverted, _) => {
                 return Ok(self
-                    .save_reverted(&mut session, &restore.file_of(step))
+                    .save_reverted_tables(&mut session, &restore.save_file_of(step))
                     .await?);
             }
             (Finish | Discard, _) => {
@@ -160,18 +166,27 @@ impl Restorer<'_> {
                 self.revert_settings(&mut session).await?
             }
         };
-        Ok(StepResult::Done(remarks))
+
+        Ok(RestoreStepResult::Done(remarks))
     }
 
-    /// `None`: the load is not complete, or the scratch databases were dropped.
-    async fn marker(&self, session: &mut Session) -> Result<Option<Marker>, Denied> {
-        let tables = session.tables(&self.job.scope.control).await?;
-        let is_present = |marker: &Marker| tables.iter().any(|table| table == marker.table());
-        Ok(Marker::ALL.into_iter().find(is_present))
+    /// Reads the marker table of the restore. Returns `None` if the load is not complete, or the
+    /// scratch databases were dropped.
+    async fn read_marker(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Option<RestoreMarker>, ChangeFailure> {
+        let tables = session
+            .list_tables(&self.job.scope.control_database)
+            .await?;
+        let is_present =
+            |marker: &RestoreMarker| tables.iter().any(|table| table == marker.table_name());
+        Ok(RestoreMarker::ALL.into_iter().find(is_present))
     }
 
-    /// What the file contains. After a resume it is read again, unless it has changed.
-    async fn inventory(&self) -> Result<Arc<Inventory>, LoadError> {
+    /// Returns the inventory of the dump. After a resume the file is scanned again, which fails if
+    /// it has changed.
+    async fn load_inventory(&self) -> Result<Arc<DumpInventory>, LoadError> {
         let RestoreJob {
             file,
             dump,
@@ -179,20 +194,21 @@ impl Restorer<'_> {
             inventory,
             ..
         } = self.job;
+
         match inventory {
             Some(inventory) => Ok(Arc::clone(inventory)),
-            None => scan_unchanged(file, dump, read_options).await,
+            None => scan_unchanged_dump(file, dump, read_options).await,
         }
     }
 
     /// Runs one pass over the file, and then `epilogue` in the same session.
     async fn run_pass(
         &self,
-        inventory: &Arc<Inventory>,
-        pass: Pass,
-        epilogue: Vec<Sql>,
+        inventory: &Arc<DumpInventory>,
+        pass: LoadPass,
+        epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
-        let translator = Translator::new(self.job, inventory, pass);
+        let translator = LoadPassTranslator::new(self.job, inventory, pass);
         if !pass.reads_rows() {
             let mut script = translator.translate_definitions();
             script.extend(epilogue);
@@ -203,44 +219,49 @@ impl Restorer<'_> {
         let script = translator
             .translate_file(statements)
             .chain(epilogue.into_iter().map(Ok));
-        load(self.api, &self.pod, script).await
+        load_statements(self.api, &self.pod, script).await
     }
 
-    async fn run_script(&self, script: Vec<Sql>) -> Result<(), LoadError> {
-        load(self.api, &self.pod, script.into_iter().map(Ok)).await
+    async fn run_script(&self, script: Vec<OutgoingStatement>) -> Result<(), LoadError> {
+        load_statements(self.api, &self.pod, script.into_iter().map(Ok)).await
     }
 
-    /// A server that does not respond is left out.
+    /// Sets each temporary setting to the value that `select_value` returns. Servers that do not
+    /// respond are skipped.
     async fn change_settings(
         &self,
-        value: impl Fn(&TemporarySetting) -> &String,
-    ) -> Result<(), Denied> {
-        for setting in &self.job.settings {
-            let member = self.seen.members.get(&setting.ordinal);
+        select_value: impl Fn(&TemporarySetting) -> &String,
+    ) -> Result<(), ChangeFailure> {
+        for setting in &self.job.temporary_settings {
+            let member = self.snapshot.members.get(&setting.ordinal);
             if member.is_some_and(|member| member.server.known().is_ok()) {
-                let pod = PodRef::of(&self.seen.objects.stateful_set, setting.ordinal);
-                let statement = format!("SET GLOBAL {} = {}", setting.name, value(setting));
-                told(self.api, &pod, &[statement]).await?;
+                let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, setting.ordinal);
+                let statement = format!("SET GLOBAL {} = {}", setting.name, select_value(setting));
+                execute_idempotent(self.api, &pod, &[statement]).await?;
             }
         }
         Ok(())
     }
 
-    /// Reverts the settings once the other servers have applied what required them.
-    async fn revert_settings(&self, session: &mut Session) -> Result<Vec<String>, Denied> {
-        let others = self
+    /// Reverts the temporary settings, after the other servers have applied the statements that
+    /// required them.
+    async fn revert_settings(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let other_servers_settings = self
             .job
-            .settings
+            .temporary_settings
             .iter()
             .filter(|setting| setting.ordinal != self.ordinal);
         let mut remarks = Vec::new();
-        for setting in others {
-            let pod = PodRef::of(&self.seen.objects.stateful_set, setting.ordinal);
-            let member = self.seen.members.get(&setting.ordinal);
+        for setting in other_servers_settings {
+            let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, setting.ordinal);
+            let member = self.snapshot.members.get(&setting.ordinal);
             let Some(server) = member.and_then(|member| member.server.known().ok()) else {
                 remarks.push(format!(
                     "{} does not respond. Unless it restarts, run SET GLOBAL {} = {} there.",
-                    pod.name, setting.name, setting.before
+                    pod.name, setting.name, setting.original_value
                 ));
                 continue;
             };
@@ -248,9 +269,9 @@ impl Restorer<'_> {
             let is_applying = server
                 .channels
                 .iter()
-                .all(|it| it.runs() && it.delay_seconds == 0);
+                .all(|it| it.is_running() && it.delay_seconds == 0);
             let has_applied = if server.galera.is_some() {
-                told(
+                execute_idempotent(
                     self.api,
                     &pod,
                     &["SET SESSION wsrep_sync_wait = 1", "SELECT 1"],
@@ -258,9 +279,15 @@ impl Restorer<'_> {
                 .await
                 .is_ok()
             } else if is_applying {
-                let position = session.value("SELECT @@gtid_binlog_pos").await?;
-                let waiting = format!("SELECT MASTER_GTID_WAIT('{position}', {REPLICA_TIMEOUT})");
-                Session::open(self.api, &pod).await?.value(&waiting).await? == "0"
+                let position = session.query_value("SELECT @@gtid_binlog_pos").await?;
+                let wait_query = format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {REPLICA_APPLY_TIMEOUT_SECONDS})"
+                );
+                RestoreSession::open(self.api, &pod)
+                    .await?
+                    .query_value(&wait_query)
+                    .await?
+                    == "0"
             } else {
                 false
             };
@@ -272,23 +299,29 @@ impl Restorer<'_> {
             }
         }
 
-        self.change_settings(|setting| &setting.before).await?;
+        self.change_settings(|setting| &setting.original_value)
+            .await?;
         Ok(remarks)
     }
 }
 
-/// Reads a local dump to its end, and returns its size and checksum, too.
+/// Reads a local dump to its end, and returns its inventory, size and checksum.
 ///
 /// # Errors
-/// It cannot be read, or is incomplete.
-pub async fn scan(file: &Path, options: &ReadOptions) -> Result<(Arc<Inventory>, Dump), DumpError> {
+/// If the file cannot be read, or is incomplete.
+pub async fn scan_dump(
+    file: &Path,
+    options: &DumpReadOptions,
+) -> Result<(Arc<DumpInventory>, BackupFileInfo), DumpError> {
     let reader = read_dump(file)?.with_options(options);
     let file = file.to_owned();
-    let summing = in_background(move || checksum(&mut File::open(file)?));
-    let (inventory, sum) = tokio::join!(in_background(|| Inventory::scan(reader)), summing);
+    let checksum_task = run_in_thread(move || size_and_sha256(&mut File::open(file)?));
+    let (inventory, checksum_result) =
+        tokio::join!(run_in_thread(|| DumpInventory::scan(reader)), checksum_task);
 
-    let (size_bytes, sha256) = sum.map_err(|error| DumpError::Unreadable(error.to_string()))?;
-    let dump = Dump {
+    let (size_bytes, sha256) =
+        checksum_result.map_err(|error| DumpError::Unreadable(error.to_string()))?;
+    let dump = BackupFileInfo {
         compression: None,
         size_bytes,
         sha256: Some(sha256),
@@ -296,13 +329,13 @@ pub async fn scan(file: &Path, options: &ReadOptions) -> Result<(Arc<Inventory>,
     Ok((Arc::new(inventory?), dump))
 }
 
-/// Reads the dump of a journal, which must be the one that the plan was made for.
-async fn scan_unchanged(
+/// Scans the dump that a journal names, and fails if it is not the file that the plan was made for.
+async fn scan_unchanged_dump(
     file: &str,
-    planned: &Dump,
-    options: &ReadOptions,
-) -> Result<Arc<Inventory>, LoadError> {
-    let (inventory, dump) = scan(Path::new(file), options).await?;
+    planned: &BackupFileInfo,
+    options: &DumpReadOptions,
+) -> Result<Arc<DumpInventory>, LoadError> {
+    let (inventory, dump) = scan_dump(Path::new(file), options).await?;
     if dump.sha256 != planned.sha256 {
         return Err(
             DumpError::Unreadable(format!("{file} has changed since the restore began")).into(),
@@ -311,8 +344,9 @@ async fn scan_unchanged(
     Ok(inventory)
 }
 
-/// Runs work that may take minutes on a thread of its own, so that heartbeat and Ctrl-C keep working.
-async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+/// Runs work that may take minutes on its own thread, so that the heartbeat and Ctrl-C keep
+/// working.
+async fn run_in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || sender.send(work()));
     receiver.await.expect("the thread sends its result")

@@ -5,99 +5,112 @@ use std::path::Path;
 
 use flate2::write::GzEncoder;
 
-use crate::api::transfer::checksum;
-use crate::api::writes::Denied;
+use crate::api::transfer::size_and_sha256;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::backup::BackupTask;
 use crate::carry_out::backup::reader::read_dump;
 use crate::carry_out::backup::storage::Storage as _;
-use crate::carry_out::backup::storage::local::{LocalStorage, Part, remove};
-use crate::carry_out::backup::{Order, To};
-use crate::decide::operation::restore::staged::StepResult;
-use crate::decide::restore::saved::{HEADER, SavedDump};
+use crate::carry_out::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
+use crate::decide::operation::restore::staged::RestoreStepResult;
+use crate::decide::restore::saved::{SAVED_DUMP_HEADER, SavedDumpTranslator};
 use crate::decide::restore::swap::SwapRecord;
 use crate::model::backup::format::FileFormat;
-use crate::model::backup::{Backup, Compression, Database, Dump};
+use crate::model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
 use crate::model::fact::Why;
 
-use super::session::Session;
-use super::{Restorer, in_background};
+use super::session::RestoreSession;
+use super::{Restorer, run_in_thread};
 
 impl Restorer<'_> {
-    pub(super) async fn save_replaced(
+    pub(super) async fn save_replaced_tables(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         file: &str,
-    ) -> Result<Vec<String>, Denied> {
-        let mut records = self.read_records(session).await?;
-        records.retain(|record| !record.outgoing.is_empty());
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let mut records = self.read_swap_records(session).await?;
+        records.retain(|record| !record.outgoing_objects.is_empty());
         if records.is_empty() {
             return Ok(Vec::new());
         }
 
-        let retired = records
+        let retired_databases = records
             .iter()
-            .map(|it| self.job.scope.retired(&it.database))
+            .map(|it| self.job.scope.retired_database(&it.database))
             .collect();
-        let left_out = self.save(session, retired, records, file).await?;
+        let omissions = self
+            .save_scratch_databases(session, retired_databases, records, file)
+            .await?;
 
-        let saved = format!("What was replaced is in {file}, which `restore` accepts as well.");
-        let lacks = left_out
-            .iter()
-            .map(|part| format!("That file lacks {part}."));
-        Ok([saved].into_iter().chain(lacks).collect())
+        let mut remarks = vec![format!(
+            "What was replaced is in {file}, which `restore` accepts as well."
+        )];
+        for part in &omissions {
+            remarks.push(format!("That file lacks {part}."));
+        }
+
+        Ok(remarks)
     }
 
-    /// An abort must end also where no file can be written: then the tables stay on the cluster.
-    pub(super) async fn save_reverted(
+    /// Saves the restored tables after an abort. An abort must finish even if the file cannot be
+    /// written; the tables then stay on the cluster.
+    pub(super) async fn save_reverted_tables(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         file: &str,
-    ) -> Result<StepResult, Denied> {
-        let mut records = self.read_records(session).await?;
+    ) -> Result<RestoreStepResult, ChangeFailure> {
+        let mut records = self.read_swap_records(session).await?;
         for record in &mut records {
-            record.programs.clear();
+            record.outgoing_programs.clear();
             record.database.is_replaced = false;
         }
 
-        let staging = records
+        let staging_databases = records
             .iter()
-            .map(|it| self.job.scope.staging(&it.database))
+            .map(|it| self.job.scope.staging_database(&it.database))
             .collect();
-        match self.save(session, staging, records, file).await {
-            Ok(_) => Ok(StepResult::Done(vec![format!(
+        match self
+            .save_scratch_databases(session, staging_databases, records, file)
+            .await
+        {
+            Ok(_) => Ok(RestoreStepResult::Done(vec![format!(
                 "The restored tables, with what clients wrote to them after the swap, are in {file}."
             )])),
-            Err(Denied::Refused(why)) => {
+            Err(ChangeFailure::Rejected(why)) => {
                 let mut remarks = self.revert_settings(session).await?;
                 remarks.push(format!(
                     "The restored tables could not be saved: {why}. They are in the databases {}_new*, with what clients wrote to them \
                      after the swap. Drop the databases {0}* when you do not need them.",
-                    self.job.scope.control
+                    self.job.scope.control_database
                 ));
-                Ok(StepResult::ContinueAt(None, remarks))
+                Ok(RestoreStepResult::ContinueAt(None, remarks))
             }
             Err(other) => Err(other),
         }
     }
 
-    /// Returns what a dump cannot keep of these databases.
-    async fn save(
+    /// Dumps scratch databases to `file` under their original names. Returns what the dump could
+    /// not include.
+    async fn save_scratch_databases(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         databases: Vec<String>,
         records: Vec<SwapRecord>,
         file: &str,
-    ) -> Result<Vec<String>, Denied> {
-        let failed = |why: Why| Denied::Refused(why.to_string());
-        let mut order = Order::of(self.api, self.seen, self.ordinal, self.clock).map_err(failed)?;
-        // The tables are not as they were at any position of the binary log.
-        order.has_binlog = false;
-        order.galera_position = None;
-        order.options.is_frozen = true;
-        order.contents.is_replaced_data = true;
-        order.contents.lower_case_table_names = self.job.read_options.folds_names.into();
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let to_denied = |why: Why| ChangeFailure::Rejected(why.to_string());
+        let mut task = BackupTask::for_member(self.api, self.snapshot, self.ordinal, self.clock)
+            .map_err(to_denied)?;
+        // These tables match no position of the binary log.
+        task.has_binlog = false;
+        task.galera_position = None;
+        task.options.is_write_free = true;
+        task.contents.is_replaced_data = true;
+        task.contents.lower_case_table_names =
+            self.job.read_options.has_case_insensitive_names.into();
+
         for name in databases {
-            let tables = session.tables(&name).await?.len() as u64;
-            order.contents.databases.push(Database {
+            let tables = session.list_tables(&name).await?.len() as u64;
+            task.contents.databases.push(Database {
                 name,
                 tables,
                 data_bytes: None,
@@ -105,65 +118,77 @@ impl Restorer<'_> {
         }
 
         let scratch_file = format!("{file}.tables.zst");
-        remove(Path::new(&scratch_file));
-        let mut backup: Backup = order
-            .make(To::Local(Path::new(&scratch_file)), |_| {})
+        remove_local_backup(Path::new(&scratch_file));
+        let mut backup: BackupDescription = task
+            .create_local_file(Path::new(&scratch_file), |_| {})
             .await
-            .map_err(failed)?;
+            .map_err(to_denied)?;
 
-        let saved = SavedDump::new(self.job.scope.clone(), records);
-        let (from, to) = (scratch_file.clone(), file.to_owned());
+        let saved = SavedDumpTranslator::new(self.job.scope.clone(), records);
+        let from = scratch_file.clone();
+        let to = file.to_owned();
         let written =
-            in_background(move || write_saved_file(saved, Path::new(&from), Path::new(&to))).await;
-        remove(Path::new(&scratch_file));
-        backup.dump = written
-            .map_err(|error| Denied::Refused(format!("{file} cannot be written: {error}")))?;
+            run_in_thread(move || write_saved_file(saved, Path::new(&from), Path::new(&to))).await;
+        remove_local_backup(Path::new(&scratch_file));
+        backup.file = written.map_err(|error| {
+            ChangeFailure::Rejected(format!("{file} cannot be written: {error}"))
+        })?;
 
         for database in &mut backup.contents.databases {
             database.name = self.job.scope.with_target_names(&database.name);
         }
-        for part in &mut backup.left_out {
+        for part in &mut backup.omissions {
             *part = self.job.scope.with_target_names(part);
         }
+
         let described = LocalStorage.write_description(file, &backup).await;
-        described.map_err(|error| Denied::Refused(error.to_string()))?;
-        Ok(backup.left_out)
+        described.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        Ok(backup.omissions)
     }
 }
 
-/// Writes the file in the format that its name tells.
-fn write_saved_file(saved: SavedDump, from: &Path, to: &Path) -> io::Result<Dump> {
-    let mut part = Part::create(to)?;
-    let compression = match FileFormat::of_name(&to.to_string_lossy()).map_err(io::Error::other)? {
-        FileFormat::Plain => {
-            write_statements(saved, from, BufWriter::new(&mut part.file))?.flush()?;
-            None
-        }
-        FileFormat::Compressed(Compression::Gzip) => {
-            let encoder = GzEncoder::new(&mut part.file, flate2::Compression::fast());
-            write_statements(saved, from, encoder)?.finish()?;
-            Some(Compression::Gzip)
-        }
-        FileFormat::Compressed(Compression::Zstd) | FileFormat::AnyCompression => {
-            write_statements(saved, from, zstd::Encoder::new(&mut part.file, 1)?)?.finish()?;
-            Some(Compression::Zstd)
-        }
-    };
-    part.keep()?;
+/// Rewrites the dump `from` into the file `to`, in the format that the name of `to` implies.
+fn write_saved_file(
+    saved: SavedDumpTranslator,
+    from: &Path,
+    to: &Path,
+) -> io::Result<BackupFileInfo> {
+    let mut part = PartialFile::create(to)?;
+    let compression =
+        match FileFormat::from_file_name(&to.to_string_lossy()).map_err(io::Error::other)? {
+            FileFormat::Plain => {
+                write_statements(saved, from, BufWriter::new(&mut part.file))?.flush()?;
+                None
+            }
+            FileFormat::Compressed(Compression::Gzip) => {
+                let encoder = GzEncoder::new(&mut part.file, flate2::Compression::fast());
+                write_statements(saved, from, encoder)?.finish()?;
+                Some(Compression::Gzip)
+            }
+            FileFormat::Compressed(Compression::Zstd) | FileFormat::DefaultCompression => {
+                write_statements(saved, from, zstd::Encoder::new(&mut part.file, 1)?)?.finish()?;
+                Some(Compression::Zstd)
+            }
+        };
+    part.commit()?;
 
-    let (size_bytes, sha256) = checksum(&mut std::fs::File::open(to)?)?;
-    Ok(Dump {
+    let (size_bytes, sha256) = size_and_sha256(&mut std::fs::File::open(to)?)?;
+    Ok(BackupFileInfo {
         compression,
         size_bytes,
         sha256: Some(sha256),
     })
 }
 
-fn write_statements<W: Write>(mut saved: SavedDump, from: &Path, mut writer: W) -> io::Result<W> {
-    writer.write_all(HEADER)?;
+fn write_statements<W: Write>(
+    mut saved: SavedDumpTranslator,
+    from: &Path,
+    mut writer: W,
+) -> io::Result<W> {
+    writer.write_all(SAVED_DUMP_HEADER)?;
     for statement in read_dump(from).map_err(io::Error::other)? {
         writer.write_all(&saved.translate(statement.map_err(io::Error::other)?))?;
     }
-    writer.write_all(&saved.ending())?;
+    writer.write_all(&saved.epilogue())?;
     Ok(writer)
 }

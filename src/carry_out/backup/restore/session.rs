@@ -1,35 +1,36 @@
 //! A connection for the short statements of a restore.
 
-use crate::api::sql::connection::Connection;
-use crate::api::writes::Denied;
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::sql::literal;
+use crate::model::sql::quote_string;
 
-/// Without checks of foreign keys, scratch databases can be dropped in any order.
-const SETUP: &str = "SET SESSION sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0, \
+/// The session settings for a restore. With foreign key checks off, scratch databases can be
+/// dropped in any order.
+const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0, \
     group_concat_max_len = 1048576, autocommit = 1, sql_quote_show_create = 1";
 
-pub(super) struct Session {
-    pub connection: Connection,
+pub(super) struct RestoreSession {
+    pub connection: SqlConnection,
 }
 
-impl Session {
-    pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<Self, Denied> {
-        let mut connection = Connection::open(api, pod).await?;
-        connection.tell(SETUP).await?;
+impl RestoreSession {
+    pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        connection.execute(SESSION_SETUP_SQL).await?;
         Ok(Self { connection })
     }
 
-    pub(super) async fn execute(&mut self, statement: &str) -> Result<(), Denied> {
-        self.connection.tell(statement).await.map(drop)
+    pub(super) async fn execute(&mut self, statement: &str) -> Result<(), ChangeFailure> {
+        self.connection.execute(statement).await.map(drop)
     }
 
-    /// The rows of a query with `N` columns, none of which is NULL.
-    pub(super) async fn rows<const N: usize>(
+    /// Returns the rows of a query with `N` columns, none of which may be NULL.
+    pub(super) async fn query_rows<const N: usize>(
         &mut self,
         query: &str,
-    ) -> Result<Vec<[String; N]>, Denied> {
-        let rows = self.connection.tell(query).await?.into_iter();
+    ) -> Result<Vec<[String; N]>, ChangeFailure> {
+        let rows = self.connection.execute(query).await?.into_iter();
         rows.map(|row| {
             row.into_iter()
                 .flatten()
@@ -38,59 +39,66 @@ impl Session {
                 .ok()
         })
         .collect::<Option<_>>()
-        .ok_or_else(|| unreadable(query))
+        .ok_or_else(|| unreadable_result_error(query))
     }
 
-    pub(super) async fn column(&mut self, query: &str) -> Result<Vec<String>, Denied> {
+    pub(super) async fn query_column(&mut self, query: &str) -> Result<Vec<String>, ChangeFailure> {
         Ok(self
-            .rows(query)
+            .query_rows(query)
             .await?
             .into_iter()
             .map(|[value]| value)
             .collect())
     }
 
-    pub(super) async fn value(&mut self, query: &str) -> Result<String, Denied> {
-        self.column(query)
+    pub(super) async fn query_value(&mut self, query: &str) -> Result<String, ChangeFailure> {
+        self.query_column(query)
             .await?
             .pop()
-            .ok_or_else(|| unreadable(query))
+            .ok_or_else(|| unreadable_result_error(query))
     }
 
     /// Ends the sessions whose ids `query` returns.
-    pub(super) async fn kill_sessions(&mut self, query: &str) -> Result<(), Denied> {
-        for id in self.column(query).await? {
+    pub(super) async fn kill_sessions(&mut self, query: &str) -> Result<(), ChangeFailure> {
+        for id in self.query_column(query).await? {
             // An error of the server means that the session has ended meanwhile.
-            if let Err(lost @ Denied::Lost(_)) = self.execute(&format!("KILL {id}")).await {
+            if let Err(lost @ ChangeFailure::OutcomeUnknown(_)) =
+                self.execute(&format!("KILL {id}")).await
+            {
                 return Err(lost);
             }
         }
         Ok(())
     }
 
-    /// The tables and sequences of a database; none if it does not exist.
-    pub(super) async fn tables(&mut self, database: &str) -> Result<Vec<String>, Denied> {
-        let query = format!(
-            "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW'",
-            literal(database)
-        );
-        self.column(&query).await
-    }
-
-    /// Character set, collation and comment of a database, as SQL. `None`: it does not exist.
-    pub(super) async fn database_options(
+    /// Lists the tables and sequences of a database. The list is empty if the database does not
+    /// exist.
+    pub(super) async fn list_tables(
         &mut self,
         database: &str,
-    ) -> Result<Option<String>, Denied> {
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let query = format!(
+            "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW'",
+            quote_string(database)
+        );
+        self.query_column(&query).await
+    }
+
+    /// Returns the character set, collation and comment of a database as SQL, or `None` if it does
+    /// not exist.
+    pub(super) async fn read_database_options(
+        &mut self,
+        database: &str,
+    ) -> Result<Option<String>, ChangeFailure> {
         let query = format!(
             "SELECT CONCAT('CHARACTER SET ', DEFAULT_CHARACTER_SET_NAME, ' COLLATE ', DEFAULT_COLLATION_NAME, ' COMMENT ', \
              QUOTE(SCHEMA_COMMENT)) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {}",
-            literal(database)
+            quote_string(database)
         );
-        Ok(self.column(&query).await?.pop())
+        Ok(self.query_column(&query).await?.pop())
     }
 }
 
-pub(super) fn unreadable(query: &str) -> Denied {
-    Denied::Lost(format!("the result of `{query}` is not readable"))
+pub(super) fn unreadable_result_error(query: &str) -> ChangeFailure {
+    ChangeFailure::OutcomeUnknown(format!("the result of `{query}` is not readable"))
 }

@@ -1,44 +1,51 @@
-//! Fills the staging databases, adds rows to tables that stay, and drops the scratch databases.
+//! Fills the staging databases, appends rows to tables that are kept, and drops the scratch
+//! databases.
 
 use futures::future::try_join_all;
 
-use crate::api::writes::Denied;
-use crate::decide::restore::accounts::select_system_rows;
-use crate::decide::restore::programs::{ProgramScript, Side};
-use crate::decide::restore::script::Pass;
-use crate::decide::restore::survey::Survey;
-use crate::decide::restore::swap::Marker;
-use crate::model::dump::inventory::{Inventory, SYSTEM_TABLES};
+use crate::api::writes::ChangeFailure;
+use crate::decide::restore::accounts::system_rows_query;
+use crate::decide::restore::programs::{ProgramScript, RestoreSide};
+use crate::decide::restore::script::LoadPass;
+use crate::decide::restore::survey::ClusterSurvey;
+use crate::decide::restore::swap::RestoreMarker;
+use crate::model::dump::inventory::{DumpInventory, SYSTEM_TABLES};
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::dump::{Sql, qualify, quote_name};
-use crate::model::sql::literal;
+use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
+use crate::model::sql::quote_string;
 
-use super::session::Session;
-use super::survey::read_objects;
-use super::{Restorer, StepError};
+use super::session::RestoreSession;
+use super::survey::read_database_objects;
+use super::{RestoreStepError, Restorer};
 
-/// The table of the control database with a record of the swap for each database.
-pub(super) const RECORDS: &str = "records";
-/// Its table that gets a row in the same transaction as the tables that stay.
-pub(super) const APPENDED: &str = "appended";
+/// The table of the control database that holds a swap record for each database.
+pub(super) const SWAP_RECORDS_TABLE: &str = "records";
+/// The table of the control database that gets a row in the transaction that appends rows to
+/// existing tables.
+pub(super) const APPEND_MARKER_TABLE: &str = "appended";
 
 impl Restorer<'_> {
-    /// Loads the file, and tries its programs. What an earlier attempt has left is dropped first.
-    pub(super) async fn stage(&self, session: &mut Session) -> Result<(), StepError> {
+    /// Loads the dump into the staging databases, and tests its stored programs. Leftovers of an
+    /// earlier attempt are dropped first.
+    pub(super) async fn load_into_staging(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), RestoreStepError> {
         let scope = &self.job.scope;
-        let inventory = self.inventory().await?;
+        let inventory = self.load_inventory().await?;
         self.drop_scratch_databases(session).await?;
         self.create_scratch_databases(session).await?;
 
-        for round in Pass::staging_rounds(self.job, &inventory) {
+        for round in LoadPass::staging_rounds(self.job, &inventory) {
             let passes = round
                 .into_iter()
                 .map(|pass| self.run_pass(&inventory, pass, Vec::new()));
             try_join_all(passes).await?;
         }
-        self.try_programs(session, &inventory).await?;
+        self.test_stored_programs(session, &inventory).await?;
 
-        let marker = qualify(&scope.control, Marker::Staged.table());
+        let marker =
+            quote_qualified_name(&scope.control_database, RestoreMarker::Staged.table_name());
         session
             .execute(&format!(
                 "CREATE TABLE {marker} (id INT PRIMARY KEY) ENGINE=InnoDB"
@@ -47,13 +54,19 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    async fn create_scratch_databases(&self, session: &mut Session) -> Result<(), Denied> {
+    async fn create_scratch_databases(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), ChangeFailure> {
         let scope = &self.job.scope;
         session
-            .execute(&format!("CREATE DATABASE {}", quote_name(&scope.control)))
+            .execute(&format!(
+                "CREATE DATABASE {}",
+                quote_name(&scope.control_database)
+            ))
             .await?;
-        for table in [RECORDS, APPENDED] {
-            let table = qualify(&scope.control, table);
+        for table in [SWAP_RECORDS_TABLE, APPEND_MARKER_TABLE] {
+            let table = quote_qualified_name(&scope.control_database, table);
             session
                 .execute(&format!(
                     "CREATE TABLE {table} (id INT PRIMARY KEY, text LONGBLOB) ENGINE=InnoDB"
@@ -63,9 +76,12 @@ impl Restorer<'_> {
 
         for database in &scope.databases {
             // Tables inherit the character set of their database.
-            let options = session.database_options(&database.target).await?;
+            let options = session.read_database_options(&database.target).await?;
             let options = options.as_deref().unwrap_or("");
-            for name in [scope.staging(database), scope.retired(database)] {
+            for name in [
+                scope.staging_database(database),
+                scope.retired_database(database),
+            ] {
                 session
                     .execute(&format!("CREATE DATABASE {} {options}", quote_name(&name)))
                     .await?;
@@ -74,33 +90,33 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    async fn try_programs(
+    async fn test_stored_programs(
         &self,
-        session: &mut Session,
-        inventory: &Inventory,
-    ) -> Result<(), StepError> {
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+    ) -> Result<(), RestoreStepError> {
         let scope = &self.job.scope;
-        let mut survey = Survey::default();
+        let mut survey = ClusterSurvey::default();
         for database in &scope.databases {
-            let objects = read_objects(session, &database.target).await?;
+            let objects = read_database_objects(session, &database.target).await?;
             survey.databases.insert(database.target.clone(), objects);
         }
 
-        let script = ProgramScript::new(scope, inventory, &survey, Side::Staging);
+        let script = ProgramScript::new(scope, inventory, &survey, RestoreSide::Staging);
         if !script.is_empty() {
-            let parts = [script.preparation, script.triggers, script.others];
+            let parts = [script.preparation, script.triggers, script.other_programs];
             self.run_script(parts.concat()).await?;
         }
 
         // A table with a trigger cannot be renamed to another database.
         for database in &scope.databases {
-            let staging = scope.staging(database);
-            let objects = read_objects(session, &staging).await?.into_keys();
+            let staging = scope.staging_database(database);
+            let objects = read_database_objects(session, &staging).await?.into_keys();
             for trigger in objects.filter(|key| key.kind == ObjectKind::Trigger) {
                 session
                     .execute(&format!(
                         "DROP TRIGGER {}",
-                        qualify(&staging, &trigger.name)
+                        quote_qualified_name(&staging, &trigger.name)
                     ))
                     .await?;
             }
@@ -108,25 +124,36 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Adds the file's rows to the tables that stay, exactly once, and to those of the server.
-    pub(super) async fn append(&self, session: &mut Session) -> Result<Vec<String>, StepError> {
-        let inventory = self.inventory().await?;
-        if self.job.appends(&inventory) && !self.has_appended(session).await? {
-            let table = qualify(&self.job.scope.control, APPENDED);
+    /// Appends the dump's rows to the tables that are kept, exactly once, and to the system tables.
+    pub(super) async fn append_rows(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Vec<String>, RestoreStepError> {
+        let inventory = self.load_inventory().await?;
+        if self.job.appends_rows(&inventory) && !self.has_appended_rows(session).await? {
+            let table = quote_qualified_name(&self.job.scope.control_database, APPEND_MARKER_TABLE);
             let epilogue = [
                 format!("INSERT INTO {table} (id) VALUES (1)"),
                 "COMMIT".to_owned(),
             ];
-            self.run_pass(&inventory, Pass::Append, epilogue.map(Sql::from).into())
-                .await?;
+            self.run_pass(
+                &inventory,
+                LoadPass::Append,
+                epilogue.map(OutgoingStatement::from).into(),
+            )
+            .await?;
         }
+
         Ok(self.copy_system_tables(session, &inventory).await?)
     }
 
-    pub(super) async fn has_appended(&self, session: &mut Session) -> Result<bool, Denied> {
-        let table = qualify(&self.job.scope.control, APPENDED);
+    pub(super) async fn has_appended_rows(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<bool, ChangeFailure> {
+        let table = quote_qualified_name(&self.job.scope.control_database, APPEND_MARKER_TABLE);
         Ok(session
-            .value(&format!("SELECT COUNT(*) FROM {table}"))
+            .query_value(&format!("SELECT COUNT(*) FROM {table}"))
             .await?
             != "0")
     }
@@ -135,9 +162,9 @@ impl Restorer<'_> {
     /// about those that the server rejects.
     pub(super) async fn copy_system_tables(
         &self,
-        session: &mut Session,
-        inventory: &Inventory,
-    ) -> Result<Vec<String>, Denied> {
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+    ) -> Result<Vec<String>, ChangeFailure> {
         if !self.job.copies_system_tables {
             return Ok(Vec::new());
         }
@@ -147,27 +174,28 @@ impl Restorer<'_> {
             let columns_in = |database: &str| {
                 format!(
                     "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} AND TABLE_NAME = '{table}'",
-                    literal(database)
+                    quote_string(database)
                 )
             };
+
             let query = format!(
                 "{} INTERSECT {}",
                 columns_in("mysql"),
-                columns_in(&self.job.scope.control)
+                columns_in(&self.job.scope.control_database)
             );
-            let columns = session.column(&query).await?;
-            let Some(query) = select_system_rows(self.job, inventory, table, &columns) else {
+            let columns = session.query_column(&query).await?;
+            let Some(query) = system_rows_query(self.job, inventory, table, &columns) else {
                 continue;
             };
 
             let names: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
-            for row in session.column(&query).await? {
+            for row in session.query_column(&query).await? {
                 let insert = format!(
                     "INSERT IGNORE INTO mysql.{table} ({}) VALUES ({row})",
                     names.join(", ")
                 );
                 match session.execute(&insert).await {
-                    Err(Denied::Refused(error)) => {
+                    Err(ChangeFailure::Rejected(error)) => {
                         remarks.push(format!(
                             "The rows of mysql.{table} were not restored: {error}."
                         ));
@@ -177,27 +205,32 @@ impl Restorer<'_> {
                 }
             }
         }
+
         session.execute("FLUSH PRIVILEGES").await?;
         Ok(remarks)
     }
 
-    /// The control database is dropped last: its marker tells whether the others may be dropped.
-    pub(super) async fn drop_scratch_databases(&self, session: &mut Session) -> Result<(), Denied> {
+    /// Drops the scratch databases. The control database is last, because its marker shows whether
+    /// the others may be dropped.
+    pub(super) async fn drop_scratch_databases(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), ChangeFailure> {
         let scope = &self.job.scope;
 
         // The last statement of an interrupted load runs on, and keeps its table locked.
-        let prefix = literal(&scope.control);
+        let prefix = quote_string(&scope.control_database);
         let loaders = format!(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
              AND USER <> 'system user' AND (LOCATE({prefix}, DB) = 1 OR LOCATE({prefix}, INFO))"
         );
         session.kill_sessions(&loaders).await?;
 
-        let own = scope
+        let data_databases = scope
             .databases
             .iter()
-            .flat_map(|it| [scope.staging(it), scope.retired(it)]);
-        for name in own.chain([scope.control.clone()]) {
+            .flat_map(|it| [scope.staging_database(it), scope.retired_database(it)]);
+        for name in data_databases.chain([scope.control_database.clone()]) {
             session
                 .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(&name)))
                 .await?;

@@ -2,46 +2,49 @@
 
 use futures::future::join_all;
 
-use crate::api::writes::Denied;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::carry_out::backup::schemas::Schemas;
-use crate::decide::restore::survey::{LiveDatabase, LiveObject, ServerSettings, Survey};
+use crate::carry_out::backup::schemas::ServerSchemas;
+use crate::decide::restore::survey::{
+    ClusterSurvey, LiveDatabaseObjects, LiveObject, RestoreServerSettings,
+};
 use crate::model::dump::inventory::{ObjectKey, is_user_database};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::tokens::Tokens;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::sql::Quoting;
-use crate::model::sql::literal;
+use crate::model::sql::quote_string;
 
-use super::session::{Session, unreadable};
+use super::session::{RestoreSession, unreadable_result_error};
 
-const ACCOUNTS: &str =
+const ACCOUNTS_QUERY: &str =
     "SELECT CONVERT(User USING utf8mb4), LOWER(CONVERT(Host USING utf8mb4)) FROM mysql.global_priv";
-const SETTINGS: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators";
+const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators";
 
-/// What the server `target` contains, and the settings of all that respond. `objects_of`: the
-/// databases whose objects are listed.
+/// Reads what the server `target` contains, and the settings of all servers that respond. Objects
+/// are listed only for `detailed_databases`.
 ///
 /// # Errors
-/// `target` cannot be queried.
-pub async fn survey(
+/// If `target` cannot be queried.
+pub async fn survey_cluster(
     api: &Api,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
     target: Ordinal,
-    objects_of: &[&str],
-) -> Result<Survey, Denied> {
-    let pod = PodRef::of(&seen.objects.stateful_set, target);
+    detailed_databases: &[&str],
+) -> Result<ClusterSurvey, ChangeFailure> {
+    let pod = PodRef::for_member(&snapshot.objects.stateful_set, target);
     let contents = async {
-        let mut session = Session::open(api, &pod).await?;
-        read_contents(api, &pod, &mut session, objects_of).await
+        let mut session = RestoreSession::open(api, &pod).await?;
+        read_contents(api, &pod, &mut session, detailed_databases).await
     };
-    let responding = seen
+
+    let responding = snapshot
         .members
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
     let settings = responding.map(async |(ordinal, server)| {
-        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
         Ok((
             ordinal,
             read_settings(api, &pod, server.galera.is_some()).await?,
@@ -49,8 +52,8 @@ pub async fn survey(
     });
 
     let (contents, settings) = tokio::join!(contents, join_all(settings));
-    Ok(Survey {
-        settings: settings.into_iter().collect::<Result<_, Denied>>()?,
+    Ok(ClusterSurvey {
+        server_settings: settings.into_iter().collect::<Result<_, ChangeFailure>>()?,
         ..contents?
     })
 }
@@ -58,13 +61,13 @@ pub async fn survey(
 async fn read_contents(
     api: &Api,
     pod: &PodRef,
-    session: &mut Session,
-    objects_of: &[&str],
-) -> Result<Survey, Denied> {
-    let schemas = Schemas::read(api, pod, &mut session.connection).await?;
-    let mut survey = Survey {
+    session: &mut RestoreSession,
+    detailed_databases: &[&str],
+) -> Result<ClusterSurvey, ChangeFailure> {
+    let schemas = ServerSchemas::read(api, pod, &mut session.connection).await?;
+    let mut survey = ClusterSurvey {
         foreign_folders: schemas.foreign_folders,
-        ..Survey::default()
+        ..ClusterSurvey::default()
     };
 
     for database in schemas
@@ -73,32 +76,37 @@ async fn read_contents(
         .filter(|it| is_user_database(&it.name))
     {
         survey.has_tables |= database.tables > 0;
-        let objects = if objects_of.contains(&database.name.as_str()) {
-            read_objects(session, &database.name).await?
+        let objects = if detailed_databases.contains(&database.name.as_str()) {
+            read_database_objects(session, &database.name).await?
         } else {
-            LiveDatabase::new()
+            LiveDatabaseObjects::new()
         };
         survey.databases.insert(database.name, objects);
     }
 
-    let accounts = session.rows(ACCOUNTS).await?.into_iter();
+    let accounts = session.query_rows(ACCOUNTS_QUERY).await?.into_iter();
     survey.accounts = accounts
         .map(|[user, host]| Account { user, host })
         .collect();
-    let status = session.connection.rows("SHOW MASTER STATUS").await?;
+
+    let status = session
+        .connection
+        .query_named_rows("SHOW MASTER STATUS")
+        .await?;
     let filters = status
         .iter()
         .flat_map(|row| [row.get("Binlog_Do_DB"), row.get("Binlog_Ignore_DB")]);
     survey.filters_binary_log = filters.flatten().flatten().any(|names| !names.is_empty());
+
     Ok(survey)
 }
 
-/// The objects of one database; none if it does not exist.
-pub(super) async fn read_objects(
-    session: &mut Session,
+/// Lists the objects of one database. The list is empty if the database does not exist.
+pub(super) async fn read_database_objects(
+    session: &mut RestoreSession,
     database: &str,
-) -> Result<LiveDatabase, Denied> {
-    let name = literal(database);
+) -> Result<LiveDatabaseObjects, ChangeFailure> {
+    let name = quote_string(database);
     let query = format!(
         "SELECT IF(TABLE_TYPE = 'VIEW', 'VIEW', 'TABLE'), CAST(TABLE_NAME AS CHAR), CAST(COALESCE(ENGINE, '') AS CHAR), 0 \
          FROM information_schema.TABLES WHERE TABLE_SCHEMA = {name} \
@@ -110,40 +118,47 @@ pub(super) async fn read_objects(
          UNION ALL SELECT 'EVENT', CAST(name AS CHAR), '', 0 FROM mysql.event WHERE db = {name}"
     );
 
-    let parse = |[kind, name, detail, position]: [String; 4]| {
+    let parse_object = |[kind, name, detail, position]: [String; 4]| {
         let kind = ObjectKind::parse(&mut Tokens::new(kind.as_bytes(), Quoting::default()))?;
         let object = LiveObject {
-            position: position.parse().ok()?,
+            trigger_order: position.parse().ok()?,
             is_innodb: kind == ObjectKind::Table && detail == "InnoDB",
-            needs_trust: kind == ObjectKind::Function && detail == "unsafe",
-            table: (kind == ObjectKind::Trigger).then_some(detail),
+            needs_function_trust: kind == ObjectKind::Function && detail == "unsafe",
+            trigger_table: (kind == ObjectKind::Trigger).then_some(detail),
         };
         Some((ObjectKey::new(kind, &name), object))
     };
-    let rows = session.rows(&query).await?.into_iter();
-    rows.map(parse)
+    let rows = session.query_rows(&query).await?.into_iter();
+    rows.map(parse_object)
         .collect::<Option<_>>()
-        .ok_or_else(|| unreadable(&query))
+        .ok_or_else(|| unreadable_result_error(&query))
 }
 
-async fn read_settings(api: &Api, pod: &PodRef, is_galera: bool) -> Result<ServerSettings, Denied> {
-    let mut session = Session::open(api, pod).await?;
-    let [packet, distrusts] = session
-        .rows(SETTINGS)
+async fn read_settings(
+    api: &Api,
+    pod: &PodRef,
+    is_galera: bool,
+) -> Result<RestoreServerSettings, ChangeFailure> {
+    let mut session = RestoreSession::open(api, pod).await?;
+    let [packet_size, distrusts] = session
+        .query_rows(SETTINGS_QUERY)
         .await?
         .pop()
-        .ok_or_else(|| unreadable(SETTINGS))?;
+        .ok_or_else(|| unreadable_result_error(SETTINGS_QUERY))?;
 
-    // MariaDB 10.5 does not have it.
-    let mode = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'wsrep_mode'";
+    // MariaDB 10.5 does not have `wsrep_mode`.
+    let mode_query = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'wsrep_mode'";
     let wsrep_mode = if is_galera {
-        session.column(mode).await?.pop()
+        session.query_column(mode_query).await?.pop()
     } else {
         None
     };
-    Ok(ServerSettings {
-        max_allowed_packet: packet.parse().map_err(|_| unreadable(SETTINGS))?,
-        distrusts_functions: distrusts == "1",
+
+    Ok(RestoreServerSettings {
+        max_allowed_packet: packet_size
+            .parse()
+            .map_err(|_| unreadable_result_error(SETTINGS_QUERY))?,
+        rejects_unsafe_functions: distrusts == "1",
         wsrep_mode,
     })
 }

@@ -1,59 +1,71 @@
-//! Exchanges the staged tables with those in use, and reverts that.
+//! Swaps the staged tables with the live ones, and reverts that swap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::api::writes::Denied;
+use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
-use crate::decide::operation::restore::staged::{RestoreStep, StepResult};
+use crate::decide::operation::restore::staged::{RestoreStep, RestoreStepResult};
 use crate::decide::restore::accounts::account_statements;
-use crate::decide::restore::programs::{ProgramScript, Side};
-use crate::decide::restore::survey::{LiveDatabase, Survey};
+use crate::decide::restore::programs::{ProgramScript, RestoreSide};
+use crate::decide::restore::survey::{ClusterSurvey, LiveDatabaseObjects};
 use crate::decide::restore::swap::{
-    Exchange, Marker, StrayForeignKey, SwapRecord, drop_obsolete, exchange_tables,
-    recreate_programs, target_list, with_quoted_target_names,
+    RestoreMarker, StrayForeignKey, SwapRecord, TableSwap, drop_obsolete_programs_script,
+    recreate_program_scripts, swap_tables_script, target_database_literals,
+    with_quoted_target_names,
 };
-use crate::model::dump::inventory::Inventory;
-use crate::model::dump::tokens::decode;
-use crate::model::dump::{Sql, qualify, quote_name};
-use crate::model::sql::literal;
+use crate::model::dump::inventory::DumpInventory;
+use crate::model::dump::tokens::decode_text;
+use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
+use crate::model::sql::quote_string;
 
-use super::session::Session;
-use super::survey::read_objects;
-use super::{Restorer, StepError};
+use super::session::RestoreSession;
+use super::survey::read_database_objects;
+use super::{RestoreStepError, Restorer};
 
-/// `ER_LOCK_WAIT_TIMEOUT` and `ER_LOCK_DEADLOCK`.
-const LOCK_ERRORS: [u32; 2] = [1205, 1213];
-/// Writers that have queued behind one attempt get through before the next.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Transactions that have been open for so long while the swap waits are rolled back.
-const BLOCKER_PATIENCE: Duration = Duration::from_secs(5);
+/// The error codes `ER_LOCK_WAIT_TIMEOUT` and `ER_LOCK_DEADLOCK`.
+const LOCK_ERROR_CODES: [u32; 2] = [1205, 1213];
+/// The pause between two swap attempts, in which the writers that queued behind the last attempt
+/// can proceed.
+const SWAP_RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Transactions that stay open for this long while the swap waits are rolled back.
+const BLOCKER_GRACE_PERIOD: Duration = Duration::from_secs(5);
 const SWAP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether a statement has failed only because clients hold its tables.
-pub(super) fn is_blocked(error: &LoadError) -> bool {
-    matches!(error, LoadError::Rejected { code, .. } if LOCK_ERRORS.contains(code))
+pub(super) fn is_lock_error(error: &LoadError) -> bool {
+    matches!(error, LoadError::Rejected { code, .. } if LOCK_ERROR_CODES.contains(code))
 }
 
 impl Restorer<'_> {
-    /// Swaps the tables in, unless `marker` shows that this was done, and creates the rest.
-    pub(super) async fn swap(
+    /// Swaps the staged tables in, unless `marker` shows that this was done, and then creates the
+    /// stored programs and accounts.
+    pub(super) async fn swap_tables(
         &self,
-        session: &mut Session,
-        marker: Marker,
-    ) -> Result<StepResult, StepError> {
+        session: &mut RestoreSession,
+        marker: RestoreMarker,
+    ) -> Result<RestoreStepResult, RestoreStepError> {
         let scope = &self.job.scope;
-        let inventory = self.inventory().await?;
-        let mut records = self.read_records(session).await?;
-        let programs = ProgramScript::new(scope, &inventory, &Survey::default(), Side::Live);
+        let inventory = self.load_inventory().await?;
+        let mut records = self.read_swap_records(session).await?;
+        let programs = ProgramScript::new(
+            scope,
+            &inventory,
+            &ClusterSurvey::default(),
+            RestoreSide::Live,
+        );
 
-        if marker == Marker::Staged {
+        if marker == RestoreMarker::Staged {
             self.recreate_missing_programs(session, &records).await?;
-            records = self.write_records(session, &inventory, &records).await?;
+            records = self
+                .write_swap_records(session, &inventory, &records)
+                .await?;
             for database in &scope.databases {
-                let options = session.database_options(&scope.staging(database)).await?;
+                let options = session
+                    .read_database_options(&scope.staging_database(database))
+                    .await?;
                 self.set_database_options(session, &database.target, options)
                     .await?;
             }
@@ -61,156 +73,209 @@ impl Restorer<'_> {
             self.create_accounts(session, &inventory).await?;
         }
 
-        let exchanges: Vec<Exchange<'_>> =
-            records.iter().map(|record| record.forward(scope)).collect();
-        if marker == Marker::Staged {
-            let swap = exchange_tables(scope, &exchanges, (Marker::Staged, Marker::Swapped));
-            let script = [&programs.preparation[..], &swap, &programs.triggers].concat();
-            self.exchange(session, &records, script, Marker::Staged)
+        let exchanges: Vec<TableSwap<'_>> = records
+            .iter()
+            .map(|record| record.forward_swap(scope))
+            .collect();
+        if marker == RestoreMarker::Staged {
+            let rename_script = swap_tables_script(
+                scope,
+                &exchanges,
+                (RestoreMarker::Staged, RestoreMarker::Swapped),
+            );
+            let script = [
+                &programs.preparation[..],
+                &rename_script,
+                &programs.triggers,
+            ]
+            .concat();
+            self.rename_with_retries(session, &records, script, RestoreMarker::Staged)
                 .await?;
         } else {
             self.run_script([&programs.preparation[..], &programs.triggers].concat())
                 .await?;
         }
-        self.repair_references(session).await?;
+        self.repair_scratch_references(session).await?;
 
-        let rest = [drop_obsolete(&exchanges), programs.others].concat();
-        if !rest.is_empty() {
-            self.run_script([programs.preparation, rest].concat())
+        let remaining_script = [
+            drop_obsolete_programs_script(&exchanges),
+            programs.other_programs,
+        ]
+        .concat();
+        if !remaining_script.is_empty() {
+            self.run_script([programs.preparation, remaining_script].concat())
                 .await?;
         }
         self.verify_swap(session, &records).await?;
 
         let remarks = self.create_accounts(session, &inventory).await?;
-        if records.iter().all(|record| record.outgoing.is_empty()) {
-            return Ok(StepResult::ContinueAt(Some(RestoreStep::Append), remarks));
+        if records
+            .iter()
+            .all(|record| record.outgoing_objects.is_empty())
+        {
+            return Ok(RestoreStepResult::ContinueAt(
+                Some(RestoreStep::Append),
+                remarks,
+            ));
         }
-        Ok(StepResult::Done(remarks))
+        Ok(RestoreStepResult::Done(remarks))
     }
 
-    /// Brings back what the swap has replaced, as far as it has come.
+    /// Restores what the swap has replaced, however far the swap got.
     pub(super) async fn swap_back(
         &self,
-        session: &mut Session,
-        marker: Option<Marker>,
-    ) -> Result<Vec<String>, StepError> {
+        session: &mut RestoreSession,
+        marker: Option<RestoreMarker>,
+    ) -> Result<Vec<String>, RestoreStepError> {
         let scope = &self.job.scope;
         if marker.is_none() {
             return Ok(Vec::new());
         }
-        let records = self.read_records(session).await?;
 
-        if marker == Some(Marker::Swapped) {
-            let live = self.read_live(session, &records).await?;
+        let records = self.read_swap_records(session).await?;
+
+        if marker == Some(RestoreMarker::Swapped) {
+            let live = self.read_live_databases(session, &records).await?;
             let backward = records
                 .iter()
-                .map(|record| record.backward(scope, &live[&record.database.target]));
-            let exchanges: Vec<Exchange<'_>> = backward.collect();
-            let swap = exchange_tables(scope, &exchanges, (Marker::Swapped, Marker::Reverted));
-            self.exchange(session, &[], swap, Marker::Swapped).await?;
-        }
-        for record in &records {
-            self.set_database_options(session, &record.database.target, record.options.clone())
+                .map(|record| record.reverse_swap(scope, &live[&record.database.target]));
+            let exchanges: Vec<TableSwap<'_>> = backward.collect();
+            let rename_script = swap_tables_script(
+                scope,
+                &exchanges,
+                (RestoreMarker::Swapped, RestoreMarker::Reverted),
+            );
+            self.rename_with_retries(session, &[], rename_script, RestoreMarker::Swapped)
                 .await?;
         }
-        self.repair_references(session).await?;
 
-        let mut remarks = if marker == Some(Marker::Staged) {
+        for record in &records {
+            self.set_database_options(
+                session,
+                &record.database.target,
+                record.previous_options.clone(),
+            )
+            .await?;
+        }
+        self.repair_scratch_references(session).await?;
+
+        let mut remarks = if marker == Some(RestoreMarker::Staged) {
             self.recreate_missing_programs(session, &records).await?
         } else {
-            let live = self.read_live(session, &records).await?;
+            let live = self.read_live_databases(session, &records).await?;
             let backward = records
                 .iter()
-                .map(|record| record.backward(scope, &live[&record.database.target]));
-            let obsolete = drop_obsolete(&backward.collect::<Vec<_>>());
-            self.run_tolerantly([vec![obsolete], recreate_programs(&records, |_, _| true)].concat())
-                .await?
+                .map(|record| record.reverse_swap(scope, &live[&record.database.target]));
+            let obsolete = drop_obsolete_programs_script(&backward.collect::<Vec<_>>());
+            self.run_program_scripts(
+                [
+                    vec![obsolete],
+                    recreate_program_scripts(&records, |_, _| true),
+                ]
+                .concat(),
+            )
+            .await?
         };
 
-        for record in records.iter().filter(|record| record.options.is_none()) {
+        for record in records
+            .iter()
+            .filter(|record| record.previous_options.is_none())
+        {
             let name = &record.database.target;
-            if read_objects(session, name).await?.is_empty() {
+            if read_database_objects(session, name).await?.is_empty() {
                 session
                     .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(name)))
                     .await?;
             }
         }
+
         // Another client, such as an operator, may have created them since the plan was made.
         if !self.job.accounts.is_empty() && !records.is_empty() {
             remarks.push("Accounts that the restore has created stay.".to_owned());
         }
-        if self.has_appended(session).await? {
+        if self.has_appended_rows(session).await? {
             remarks.push("The rows that were added to existing tables stay.".to_owned());
         }
+
         Ok(remarks)
     }
 
-    /// Runs a script that renames tables, and repeats it while clients hold them. `before`: the
-    /// marker until the rename. The triggers of `records` are kept in place between the attempts.
-    async fn exchange(
+    /// Runs a script that renames tables, and retries while clients hold locks on them.
+    /// `marker_before` is the marker until the rename succeeds. The triggers of `records` are
+    /// recreated between attempts.
+    async fn rename_with_retries(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         records: &[SwapRecord],
-        script: Vec<Sql>,
-        before: Marker,
-    ) -> Result<(), StepError> {
-        let began = Instant::now();
+        script: Vec<OutgoingStatement>,
+        marker_before: RestoreMarker,
+    ) -> Result<(), RestoreStepError> {
+        let started_at = Instant::now();
         loop {
             let Err(error) = self.run_script(script.clone()).await else {
                 return Ok(());
             };
+
             // After a lost connection, the statement may still be running.
             let is_rejected = matches!(error, LoadError::Rejected { .. });
-            if !is_rejected || self.marker(session).await? != Some(before) {
+            if !is_rejected || self.read_marker(session).await? != Some(marker_before) {
                 return Err(error.into());
             }
             self.recreate_missing_programs(session, records).await?;
 
-            if !is_blocked(&error) {
+            if !is_lock_error(&error) {
                 return Err(error.into());
             }
-            if began.elapsed() >= SWAP_TIMEOUT {
+
+            if started_at.elapsed() >= SWAP_TIMEOUT {
                 let reason = format!(
                     "clients of {} keep the tables locked: find their sessions with SHOW PROCESSLIST there, and end them with KILL",
                     self.pod.name
                 );
-                return Err(Denied::Refused(reason).into());
+                return Err(ChangeFailure::Rejected(reason).into());
             }
-            sleep(RETRY_PAUSE).await;
-            if began.elapsed() >= BLOCKER_PATIENCE {
-                self.end_blockers(session).await?;
+            sleep(SWAP_RETRY_PAUSE).await;
+            if started_at.elapsed() >= BLOCKER_GRACE_PERIOD {
+                self.kill_blocking_sessions(session).await?;
             }
         }
     }
 
-    /// Closes the connections to the restored databases whose transaction has been open during the
-    /// whole wait. Nothing of it was acknowledged.
-    async fn end_blockers(&self, session: &mut Session) -> Result<(), Denied> {
+    /// Kills the connections to the restored databases whose transaction has been open during the
+    /// whole wait. No client was told that such a transaction had committed.
+    async fn kill_blocking_sessions(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), ChangeFailure> {
         let query = format!(
             "SELECT p.ID FROM information_schema.INNODB_TRX t JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id \
              WHERE (p.DB IN ({}) OR p.DB IS NULL AND p.COMMAND = 'Sleep') AND p.USER <> 'system user' \
              AND t.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL {} SECOND",
-            target_list(&self.job.scope),
-            BLOCKER_PATIENCE.as_secs()
+            target_database_literals(&self.job.scope),
+            BLOCKER_GRACE_PERIOD.as_secs()
         );
         session.kill_sessions(&query).await
     }
 
-    /// Creates the triggers and views again that were dropped for a rename that did not happen.
+    /// Recreates the triggers and views that were dropped for a rename that did not happen.
     async fn recreate_missing_programs(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         records: &[SwapRecord],
-    ) -> Result<Vec<String>, StepError> {
-        let live = self.read_live(session, records).await?;
-        self.run_tolerantly(recreate_programs(records, |database, key| {
+    ) -> Result<Vec<String>, RestoreStepError> {
+        let live = self.read_live_databases(session, records).await?;
+        self.run_program_scripts(recreate_program_scripts(records, |database, key| {
             !live[database].contains_key(key)
         }))
         .await
     }
 
-    /// Runs scripts whose statements name their program, and returns a remark for each that fails.
-    async fn run_tolerantly(&self, mut scripts: Vec<Vec<Sql>>) -> Result<Vec<String>, StepError> {
+    /// Runs one script per stored program, and continues after a rejected one. Returns a remark for
+    /// each failure. The location of a statement names its program.
+    async fn run_program_scripts(
+        &self,
+        mut scripts: Vec<Vec<OutgoingStatement>>,
+    ) -> Result<Vec<String>, RestoreStepError> {
         let mut remarks = Vec::new();
         scripts.retain(|script| !script.is_empty());
         while !scripts.is_empty() {
@@ -220,52 +285,53 @@ impl Restorer<'_> {
                     code,
                     message,
                     location: Some(at),
-                }) if !LOCK_ERRORS.contains(&code) => (at.file, message),
+                }) if !LOCK_ERROR_CODES.contains(&code) => (at.file, message),
                 Err(error) => return Err(error.into()),
             };
 
-            let is_failed = |script: &Vec<Sql>| {
+            let is_failed = |script: &Vec<OutgoingStatement>| {
                 script[0]
                     .location
                     .as_ref()
                     .is_some_and(|at| at.file == program)
             };
-            let failed = scripts
+            let failed_index = scripts
                 .iter()
                 .position(is_failed)
                 .unwrap_or(scripts.len() - 1);
-            scripts.drain(..=failed);
+            scripts.drain(..=failed_index);
             remarks.extend(program.map(|program| {
                 format!("The server does not accept {program} any more: {message}.")
             }));
         }
+
         Ok(remarks)
     }
 
-    async fn read_live(
+    async fn read_live_databases(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         records: &[SwapRecord],
-    ) -> Result<BTreeMap<String, LiveDatabase>, Denied> {
+    ) -> Result<BTreeMap<String, LiveDatabaseObjects>, ChangeFailure> {
         let mut live = BTreeMap::new();
         for record in records {
             let name = &record.database.target;
-            live.insert(name.clone(), read_objects(session, name).await?);
+            live.insert(name.clone(), read_database_objects(session, name).await?);
         }
         Ok(live)
     }
 
-    /// Creates or alters a database. `None`: it stays as it is.
+    /// Creates or alters a database so that it has `options`. Does nothing if they are `None`.
     async fn set_database_options(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         database: &str,
         options: Option<String>,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), ChangeFailure> {
         let Some(options) = options else {
             return Ok(());
         };
-        let verb = match session.database_options(database).await? {
+        let verb = match session.read_database_options(database).await? {
             Some(current) if current == options => return Ok(()),
             Some(_) => "ALTER",
             None => "CREATE",
@@ -278,19 +344,22 @@ impl Restorer<'_> {
             .await
     }
 
-    /// A rename leaves references to scratch databases behind: a foreign key follows its parent
-    /// table there, and the default of a column keeps naming its sequence there.
-    async fn repair_references(&self, session: &mut Session) -> Result<(), Denied> {
+    /// Repairs the references to scratch databases that a rename leaves behind: a foreign key
+    /// follows its parent table there, and a column default keeps naming its sequence there.
+    async fn repair_scratch_references(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), ChangeFailure> {
         let scope = &self.job.scope;
-        let control = &scope.control;
+        let control = &scope.control_database;
         // InnoDB's own list is read without opening every table of the server.
         let query = format!(
             "SELECT DISTINCT CONVERT(CONVERT(BINARY SUBSTRING_INDEX(FOR_NAME, '/', 1) USING filename) USING utf8mb4) \
              FROM information_schema.INNODB_SYS_FOREIGN WHERE LOCATE('{control}', REF_NAME) = 1 AND LOCATE('{control}', FOR_NAME) <> 1"
         );
-        for database in session.column(&query).await? {
-            for key in stray_foreign_keys(session, &database, control).await? {
-                session.execute(&key.repair(scope)).await?;
+        for database in session.query_column(&query).await? {
+            for key in find_stray_foreign_keys(session, &database, control).await? {
+                session.execute(&key.repair_statement(scope)).await?;
             }
         }
 
@@ -298,11 +367,11 @@ impl Restorer<'_> {
             let query = format!(
                 "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} \
                  AND LOCATE('`{control}', COLUMN_DEFAULT)",
-                literal(&database.target)
+                quote_string(&database.target)
             );
-            for [table, column, default] in session.rows(&query).await? {
-                let table = qualify(&database.target, &table);
-                let default = decode(&with_quoted_target_names(scope, default.as_bytes()));
+            for [table, column, default] in session.query_rows(&query).await? {
+                let table = quote_qualified_name(&database.target, &table);
+                let default = decode_text(&with_quoted_target_names(scope, default.as_bytes()));
                 session
                     .execute(&format!(
                         "ALTER TABLE {table} ALTER {} SET DEFAULT ({default})",
@@ -316,22 +385,24 @@ impl Restorer<'_> {
 
     async fn verify_swap(
         &self,
-        session: &mut Session,
+        session: &mut RestoreSession,
         records: &[SwapRecord],
-    ) -> Result<(), Denied> {
+    ) -> Result<(), ChangeFailure> {
         use crate::model::dump::meaning::ObjectKind::Event;
 
-        let live = self.read_live(session, records).await?;
+        let live = self.read_live_databases(session, records).await?;
         for SwapRecord {
-            database, incoming, ..
+            database,
+            incoming_objects,
+            ..
         } in records
         {
             // The server drops an event whose time has passed.
-            let missing = incoming
+            let missing = incoming_objects
                 .iter()
                 .find(|key| key.kind != Event && !live[&database.target].contains_key(key));
             if let Some(key) = missing {
-                return Err(Denied::Refused(format!(
+                return Err(ChangeFailure::Rejected(format!(
                     "{} lacks {}.{} after the swap",
                     self.pod.name, database.target, key.name
                 )));
@@ -340,71 +411,73 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Returns a remark for each account with a statement that the server rejects.
+    /// Creates the accounts of the dump. Returns a remark for each account with a statement that
+    /// the server rejects.
     pub(super) async fn create_accounts(
         &self,
-        session: &mut Session,
-        inventory: &Inventory,
-    ) -> Result<Vec<String>, Denied> {
-        const EXISTS: &str = "1396 ";
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+    ) -> Result<Vec<String>, ChangeFailure> {
+        const ACCOUNT_EXISTS_ERROR: &str = "1396 ";
 
         let mut errors = BTreeMap::new();
         for (account, statement) in account_statements(self.job, inventory) {
             match session.execute(&statement).await {
-                Err(Denied::Refused(error)) if error.starts_with(EXISTS) => {}
-                Err(Denied::Refused(error)) => drop(errors.entry(account).or_insert(error)),
+                Err(ChangeFailure::Rejected(error)) if error.starts_with(ACCOUNT_EXISTS_ERROR) => {}
+                Err(ChangeFailure::Rejected(error)) => drop(errors.entry(account).or_insert(error)),
                 other => other?,
             }
         }
+
         let remark = |(account, error)| format!("The account {account} is incomplete: {error}.");
         Ok(errors.into_iter().map(remark).collect())
     }
 }
 
-async fn stray_foreign_keys(
-    session: &mut Session,
+async fn find_stray_foreign_keys(
+    session: &mut RestoreSession,
     database: &str,
     control: &str,
-) -> Result<Vec<StrayForeignKey>, Denied> {
-    let list = |column| {
+) -> Result<Vec<StrayForeignKey>, ChangeFailure> {
+    let column_list = |column| {
         format!(
             "GROUP_CONCAT(CONCAT('`', REPLACE(k.{column}, '`', '``'), '`') ORDER BY k.ORDINAL_POSITION)"
         )
     };
-    let name = literal(database);
+    let name = quote_string(database);
     let query = format!(
         "SELECT k.TABLE_NAME, k.CONSTRAINT_NAME, k.REFERENCED_TABLE_SCHEMA, k.REFERENCED_TABLE_NAME, {}, {}, r.UPDATE_RULE, r.DELETE_RULE \
          FROM information_schema.KEY_COLUMN_USAGE k JOIN information_schema.REFERENTIAL_CONSTRAINTS r \
          ON r.TABLE_NAME = BINARY k.TABLE_NAME AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME \
          WHERE k.TABLE_SCHEMA = {name} AND r.CONSTRAINT_SCHEMA = {name} AND LOCATE('{control}', k.REFERENCED_TABLE_SCHEMA) = 1 \
          GROUP BY BINARY k.TABLE_NAME, k.CONSTRAINT_NAME",
-        list("COLUMN_NAME"),
-        list("REFERENCED_COLUMN_NAME")
+        column_list("COLUMN_NAME"),
+        column_list("REFERENCED_COLUMN_NAME")
     );
 
     let mut keys = Vec::new();
-    for row in session.rows(&query).await? {
+    for row in session.query_rows(&query).await? {
         let [
             table,
             constraint,
             parent_database,
             parent,
-            own,
-            referenced,
+            child_columns,
+            parent_columns,
             on_update,
             on_delete,
         ] = row;
-        let indexes = format!(
+        let index_query = format!(
             "SELECT DISTINCT INDEX_NAME FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = {name} AND TABLE_NAME = {} \
              AND NON_UNIQUE AND INDEX_TYPE = 'BTREE'",
-            literal(&table)
+            quote_string(&table)
         );
         keys.push(StrayForeignKey {
             table: (database.to_owned(), table),
             name: constraint,
             parent: (parent_database, parent),
-            columns: (own, referenced),
-            indexes: session.column(&indexes).await?,
+            columns: (child_columns, parent_columns),
+            indexes: session.query_column(&index_query).await?,
             on_update,
             on_delete,
         });

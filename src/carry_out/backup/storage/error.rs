@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 
 #[derive(Debug, thiserror::Error)]
@@ -11,18 +11,18 @@ pub enum StorageError {
     NotFound(String),
     #[error("{0} exists already")]
     Exists(String),
-    /// The backup itself is damaged, incomplete, or no backup at all.
+    /// The backup itself is damaged, incomplete, or not a backup at all.
     #[error("{0}")]
-    Unusable(String),
+    UnusableBackup(String),
     #[error("{name} cannot be read: {source}")]
     Read { name: String, source: io::Error },
     #[error("{name} cannot be written: {source}")]
     Write { name: String, source: io::Error },
     #[error("{name} cannot be deleted: {source}")]
     Delete { name: String, source: io::Error },
-    /// The receiver of a file has failed, and not the storage.
+    /// Writing to the destination of a read has failed; the storage itself has not.
     #[error("the copy cannot be written: {0}")]
-    Sink(#[source] io::Error),
+    Destination(#[source] io::Error),
     /// A helper pod or the API server has failed.
     #[error("{0}")]
     Cluster(Why),
@@ -32,14 +32,14 @@ pub enum StorageError {
     Unreachable(String),
     /// The address or the credentials of an object store are missing or unusable.
     #[error("{problem}")]
-    Settings { problem: String, hint: String },
+    InvalidSettings { problem: String, hint: String },
     #[error("{0} is a VolumeSnapshot, and cannot be read or written as a file")]
     NotAFile(String),
 }
 
 impl StorageError {
-    pub(super) fn settings(problem: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self::Settings {
+    pub(super) fn invalid_settings(problem: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::InvalidSettings {
             problem: problem.into(),
             hint: hint.into(),
         }
@@ -47,10 +47,10 @@ impl StorageError {
 
     fn hint(&self) -> Option<&str> {
         match self {
-            Self::Settings { hint, .. } => Some(hint),
+            Self::InvalidSettings { hint, .. } => Some(hint),
             Self::NotFound(_) => Some("`backup list` shows the backups in a folder"),
             Self::Exists(_) => Some("name a file that does not exist"),
-            Self::Unusable(_) => {
+            Self::UnusableBackup(_) => {
                 Some("if this repeats, do not rely on this backup: make a new one")
             }
             Self::Unreachable(cause) if cause.contains("UnknownIssuer") => {
@@ -86,10 +86,10 @@ impl From<StorageError> for Why {
 impl From<StorageError> for Failure {
     fn from(error: StorageError) -> Self {
         let kind = match &error {
-            StorageError::NotFound(_) => Kind::NotFound,
-            StorageError::Cluster(Why::Forbidden(_)) => Kind::Forbidden,
-            StorageError::Settings { .. } | StorageError::NotAFile(_) => Kind::Usage,
-            _ => Kind::Other,
+            StorageError::NotFound(_) => FailureKind::NotFound,
+            StorageError::Cluster(Why::Forbidden(_)) => FailureKind::Forbidden,
+            StorageError::InvalidSettings { .. } | StorageError::NotAFile(_) => FailureKind::Usage,
+            _ => FailureKind::Other,
         };
         Self {
             kind,

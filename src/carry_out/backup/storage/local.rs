@@ -1,4 +1,4 @@
-//! Backups in files of this machine.
+//! Backups in files on this machine.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write};
@@ -7,17 +7,19 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use jiff::Timestamp;
 
-use crate::carry_out::backup::foreign::{folder_size, is_backup_folder, method_by_content};
-use crate::model::backup::{Method, Stored, method_by_name, readable};
-
-use super::{
-    Checksum, Counted, FileWriter, Hasher, Storage, StorageError, description_path,
-    parse_description,
+use crate::carry_out::backup::foreign::{detect_backup_method, folder_size, is_backup_folder};
+use crate::model::backup::{
+    BackupCreationMethod, StoredBackupFile, guess_method_from_name, parse_description_json,
 };
 
-const READ_SIZE: usize = 1 << 20;
+use super::{
+    ChecksumHasher, CountingWriter, FileChecksum, FileWriter, Storage, StorageError,
+    description_path, parse_description,
+};
 
-/// Its paths are those of the operating system.
+const READ_BUFFER_SIZE: usize = 1 << 20;
+
+/// The storage on this machine's disk. Its paths are those of the operating system.
 pub struct LocalStorage;
 
 #[async_trait(?Send)]
@@ -26,48 +28,61 @@ impl Storage for LocalStorage {
         true
     }
 
-    fn display(&self, path: &str) -> String {
+    fn display_name(&self, path: &str) -> String {
         path.to_owned()
     }
 
-    async fn list(&self, folder: &str) -> Result<Vec<Stored>, StorageError> {
-        match list_files(folder) {
+    async fn list_files(&self, folder: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
+        match list_folder(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             listed => listed.map_err(read_error(folder)),
         }
     }
 
-    /// A local folder has all kinds of files, so only those that look like backups are shown.
-    async fn list_backups(&self, path: &str) -> Result<Vec<Stored>, StorageError> {
-        let mut files = list_files(path).map_err(read_error(&format!("the folder {path}")))?;
-        files.retain(|file| file.backup.is_some() || method_by_name(&file.name).is_some());
+    /// Lists only the files that look like backups, because a local folder has all kinds of files.
+    async fn list_backups(&self, path: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
+        let mut files = list_folder(path).map_err(read_error(&format!("the folder {path}")))?;
+        files.retain(|file| {
+            file.description.is_some() || guess_method_from_name(&file.name).is_some()
+        });
         Ok(files)
     }
 
-    async fn find(&self, path: &str) -> Result<Option<Stored>, StorageError> {
-        let file = match stat(Path::new(path), path.to_owned()) {
+    async fn find_file(&self, path: &str) -> Result<Option<StoredBackupFile>, StorageError> {
+        let file = match read_file_metadata(Path::new(path), path.to_owned()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => file.map_err(read_error(path))?,
         };
 
         let description = description_path(path);
-        let backup = match fs::read_to_string(&description) {
+        let description = match fs::read_to_string(&description) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             text => Some(parse_description(
                 path,
                 &text.map_err(read_error(&description))?,
             )?),
         };
-        Ok(Some(Stored { backup, ..file }))
+        Ok(Some(StoredBackupFile {
+            description,
+            ..file
+        }))
     }
 
-    async fn recognise(&self, path: &str) -> Result<Option<Method>, StorageError> {
-        method_by_content(Path::new(path)).map_err(read_error(path))
+    async fn detect_method(
+        &self,
+        path: &str,
+    ) -> Result<Option<BackupCreationMethod>, StorageError> {
+        detect_backup_method(Path::new(path)).map_err(read_error(path))
     }
 
-    async fn read(&self, path: &str, sink: &mut dyn Write) -> Result<Checksum, StorageError> {
+    async fn read_file(
+        &self,
+        path: &str,
+        sink: &mut dyn Write,
+    ) -> Result<FileChecksum, StorageError> {
         let mut file = File::open(path).map_err(read_error(path))?;
-        let (mut hasher, mut buffer) = (Hasher::default(), vec![0; READ_SIZE]);
+        let mut hasher = ChecksumHasher::default();
+        let mut buffer = vec![0; READ_BUFFER_SIZE];
         loop {
             let length = file.read(&mut buffer).map_err(read_error(path))?;
             if length == 0 {
@@ -75,13 +90,13 @@ impl Storage for LocalStorage {
             }
             hasher.update(&buffer[..length]);
             sink.write_all(&buffer[..length])
-                .map_err(StorageError::Sink)?;
+                .map_err(StorageError::Destination)?;
             // Lets Ctrl-C and time limits take effect.
             tokio::task::yield_now().await;
         }
     }
 
-    async fn create<'s>(
+    async fn create_file<'s>(
         &'s self,
         path: &str,
         _expected_size: u64,
@@ -90,7 +105,7 @@ impl Storage for LocalStorage {
         let part = file
             .parent()
             .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| Part::create(file));
+            .and_then(|()| PartialFile::create(file));
         Ok(Box::new(part.map_err(write_error(file))?))
     }
 
@@ -107,93 +122,90 @@ impl Storage for LocalStorage {
     }
 }
 
-/// A file that is being written under another name. Dropped before it is complete, it is deleted.
-pub struct Part {
+/// A file that is being written under a temporary name. It is deleted if it is dropped before
+/// [`Self::commit`].
+pub struct PartialFile {
     pub file: File,
-    pub path: PathBuf,
-    complete: PathBuf,
+    pub temporary_path: PathBuf,
+    final_path: PathBuf,
 }
 
-impl Part {
-    /// # Errors
-    /// The file cannot be created.
-    pub fn create(complete: &Path) -> io::Result<Self> {
-        let path = with_suffix(complete, ".part");
+impl PartialFile {
+    pub fn create(final_path: &Path) -> io::Result<Self> {
+        let temporary_path = with_suffix(final_path, ".part");
         let mut options = File::options();
         options.write(true).create(true).truncate(true);
-        // It contains everything that the databases do.
+        // A backup contains all data of the databases, so only the owner may read it.
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+
         Ok(Self {
-            file: options.open(&path)?,
-            path,
-            complete: complete.to_owned(),
+            file: options.open(&temporary_path)?,
+            temporary_path,
+            final_path: final_path.to_owned(),
         })
     }
 
-    /// Gives the file its final name.
-    ///
-    /// # Errors
-    /// It cannot be flushed or renamed.
-    pub fn keep(mut self) -> io::Result<()> {
+    /// Flushes the file and gives it its final name.
+    pub fn commit(mut self) -> io::Result<()> {
         self.file.sync_all()?;
-        fs::rename(&self.path, &self.complete)?;
-        self.path = PathBuf::new();
+        fs::rename(&self.temporary_path, &self.final_path)?;
+        self.temporary_path = PathBuf::new();
         Ok(())
     }
 }
 
-impl Drop for Part {
+impl Drop for PartialFile {
     fn drop(&mut self) {
-        if self.path != Path::new("") {
-            let _ = fs::remove_file(&self.path);
+        if self.temporary_path != Path::new("") {
+            let _ = fs::remove_file(&self.temporary_path);
         }
     }
 }
 
 #[async_trait(?Send)]
-impl FileWriter for Part {
+impl FileWriter for PartialFile {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         let written = self.file.write_all(bytes);
-        written.map_err(write_error(&self.complete))
+        written.map_err(write_error(&self.final_path))
     }
 
     async fn finish(self: Box<Self>) -> Result<(), StorageError> {
-        let complete = self.complete.clone();
-        self.keep().map_err(write_error(&complete))
+        let final_path = self.final_path.clone();
+        self.commit().map_err(write_error(&final_path))
     }
 }
 
-/// Copies a file that [`Storage::find`] has returned to this machine. If it has a description, its
-/// checksum is compared, and the description is copied, too.
+/// Copies a file that [`Storage::find_file`] has returned to this machine. If it has a description,
+/// its checksum is verified, and the description is copied too.
 ///
 /// # Errors
-/// It did not arrive unchanged, or cannot be written.
-pub async fn download(
+/// If the file did not arrive unchanged, or cannot be written.
+pub async fn download_backup(
     storage: &dyn Storage,
-    file: &Stored,
-    to: &Path,
-    progress: impl FnMut(u64),
+    file: &StoredBackupFile,
+    destination: &Path,
+    report_bytes: impl FnMut(u64),
 ) -> Result<(), StorageError> {
-    let mut part = Part::create(to).map_err(write_error(to))?;
-    let mut sink = Counted::new(&mut part.file, progress);
-    let checksum = match storage.read(&file.name, &mut sink).await {
-        Err(StorageError::Sink(error)) => return Err(write_error(to)(error)),
+    let mut part = PartialFile::create(destination).map_err(write_error(destination))?;
+    let mut sink = CountingWriter::new(&mut part.file, report_bytes);
+    let checksum = match storage.read_file(&file.name, &mut sink).await {
+        Err(StorageError::Destination(error)) => return Err(write_error(destination)(error)),
         read => read?,
     };
 
-    let Some(backup) = &file.backup else {
-        return part.keep().map_err(write_error(to));
+    let Some(backup) = &file.description else {
+        return part.commit().map_err(write_error(destination));
     };
-    checksum.compare(&storage.display(&file.name), backup)?;
-    part.keep().map_err(write_error(to))?;
+    checksum.ensure_matches(&storage.display_name(&file.name), backup)?;
+    part.commit().map_err(write_error(destination))?;
     LocalStorage
-        .write_description(&to.to_string_lossy(), backup)
+        .write_description(&destination.to_string_lossy(), backup)
         .await
 }
 
-/// Deletes a backup and its description, as far as that is possible.
-pub fn remove(file: &Path) {
+/// Deletes a local backup with its description and its stored binary logs, and ignores errors.
+pub fn remove_local_backup(file: &Path) {
     let _ = fs::remove_file(file);
     let _ = fs::remove_file(with_suffix(file, ".json"));
     let _ = fs::remove_dir_all(with_suffix(file, ".binlogs"));
@@ -205,7 +217,7 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-fn stat(path: &Path, name: String) -> io::Result<Stored> {
+fn read_file_metadata(path: &Path, name: String) -> io::Result<StoredBackupFile> {
     let metadata = fs::metadata(path)?;
     let size = match metadata.is_dir() {
         true if is_backup_folder(path) => folder_size(path)?,
@@ -215,30 +227,33 @@ fn stat(path: &Path, name: String) -> io::Result<Stored> {
     let modified = Timestamp::try_from(metadata.modified()?)
         .and_then(|time| Timestamp::from_second(time.as_second()))
         .map_err(io::Error::other)?;
-    Ok(Stored::new(name, size, modified))
+    Ok(StoredBackupFile::new(name, size, modified))
 }
 
-fn list_files(folder: &str) -> io::Result<Vec<Stored>> {
+fn list_folder(folder: &str) -> io::Result<Vec<StoredBackupFile>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(if folder.is_empty() { "." } else { folder })? {
         let entry = entry?;
-        let (path, name) = (
-            entry.path(),
-            entry.file_name().to_string_lossy().into_owned(),
-        );
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         if name.ends_with(".json") || !path.is_file() {
             continue;
         }
-        let Ok(file) = stat(&path, name) else {
+
+        let Ok(file) = read_file_metadata(&path, name) else {
             continue;
         };
 
         // Other programs write `.json` files, too.
-        let backup = fs::read_to_string(with_suffix(&path, ".json"))
+        let description = fs::read_to_string(with_suffix(&path, ".json"))
             .ok()
-            .and_then(|text| readable(&text).ok());
-        files.push(Stored { backup, ..file });
+            .and_then(|text| parse_description_json(&text).ok());
+        files.push(StoredBackupFile {
+            description,
+            ..file
+        });
     }
+
     Ok(files)
 }
 

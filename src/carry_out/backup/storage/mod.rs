@@ -3,12 +3,12 @@
 //! A path is relative to its storage, and has `/` between folders: a local path, a path on a PVC,
 //! the key of an object, or the name of a snapshot. The description of `FILE` is `FILE.json`.
 
-pub mod claim;
+mod detect;
 mod error;
 pub mod local;
 pub mod object;
 pub mod operator;
-mod recognise;
+pub mod pvc;
 pub mod snapshot;
 pub mod stream;
 
@@ -17,14 +17,16 @@ use std::io::{self, Write};
 use async_trait::async_trait;
 use sha2::{Digest as _, Sha256};
 
-use crate::api::transfer::hex;
-use crate::model::backup::{Backup, Method, Stored, readable};
+use crate::api::transfer::to_hex;
+use crate::model::backup::{
+    BackupCreationMethod, BackupDescription, StoredBackupFile, parse_description_json,
+};
 
 pub use error::StorageError;
 
 /// The size and the SHA-256 of a whole file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Checksum {
+pub struct FileChecksum {
     pub size: u64,
     pub sha256: String,
 }
@@ -32,37 +34,43 @@ pub struct Checksum {
 /// A local disk, a PVC, a bucket, or the VolumeSnapshots of a namespace.
 #[async_trait(?Send)]
 pub trait Storage {
-    /// How a message names the file at `path`.
-    fn display(&self, path: &str) -> String;
+    /// Returns the name of the file at `path` for messages.
+    fn display_name(&self, path: &str) -> String;
 
-    /// The files directly in `folder`, named relative to it. Descriptions are not listed as files.
-    /// A folder that does not exist is empty.
-    async fn list(&self, folder: &str) -> Result<Vec<Stored>, StorageError>;
+    /// Lists the files directly in `folder`, with names relative to it. Description files are not
+    /// listed. A folder that does not exist is empty.
+    async fn list_files(&self, folder: &str) -> Result<Vec<StoredBackupFile>, StorageError>;
 
-    /// What `backup list` shows for `path`.
-    async fn list_backups(&self, path: &str) -> Result<Vec<Stored>, StorageError> {
-        self.list(path).await
+    /// Lists the files that `backup list` shows for `path`.
+    async fn list_backups(&self, path: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
+        self.list_files(path).await
     }
 
-    /// The file at `path` with its description, if there is such a file.
-    async fn find(&self, path: &str) -> Result<Option<Stored>, StorageError>;
+    /// Returns the file at `path` with its description, or `None` if it does not exist.
+    async fn find_file(&self, path: &str) -> Result<Option<StoredBackupFile>, StorageError>;
 
     /// Passes the whole file to `sink`.
-    async fn read(&self, path: &str, sink: &mut dyn Write) -> Result<Checksum, StorageError>;
-
-    /// The checksum of a file. `progress` gets the number of bytes that have reached this machine.
-    async fn checksum(
+    async fn read_file(
         &self,
         path: &str,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Checksum, StorageError> {
-        self.read(path, &mut Counted::new(io::sink(), progress))
+        sink: &mut dyn Write,
+    ) -> Result<FileChecksum, StorageError>;
+
+    /// Computes the checksum of a file. `report_bytes` receives the number of bytes that have
+    /// reached this machine.
+    async fn compute_checksum(
+        &self,
+        path: &str,
+        report_bytes: &mut dyn FnMut(u64),
+    ) -> Result<FileChecksum, StorageError> {
+        self.read_file(path, &mut CountingWriter::new(io::sink(), report_bytes))
             .await
     }
 
-    /// Begins a file, and creates its folders. An existing file is replaced when the new one is
-    /// finished. `expected_size` may be a rough estimate. Only one file is written at a time.
-    async fn create<'s>(
+    /// Starts writing a file, and creates its folders. An existing file is replaced when the new
+    /// one is finished. `expected_size` may be a rough estimate. Only one file is written at a
+    /// time.
+    async fn create_file<'s>(
         &'s self,
         path: &str,
         expected_size: u64,
@@ -74,87 +82,104 @@ pub trait Storage {
     /// Deletes a folder with the files directly in it, if it exists.
     async fn delete_folder(&self, folder: &str) -> Result<(), StorageError>;
 
-    /// Removes what an unfinished [`FileWriter`] has left.
+    /// Removes what an unfinished [`FileWriter`] left behind.
     async fn discard_unfinished(&self) {}
 
-    /// Whether its paths are those of this machine.
+    /// Whether the paths of this storage are paths on this machine.
     fn is_local(&self) -> bool {
         false
     }
 
-    /// The helper pod of a PVC, to which a server can send directly.
-    fn as_claim(&self) -> Option<&claim::Store<'_>> {
+    /// Returns the storage as a PVC, if it is one. A server can send directly to its helper pod.
+    fn as_pvc(&self) -> Option<&pvc::PvcStorage<'_>> {
         None
     }
 
-    /// The description of a backup, or else what its first bytes tell.
-    async fn describe(&self, path: &str) -> Result<Backup, StorageError> {
-        let file = self.get(path).await?;
-        if let Some(backup) = file.backup {
+    /// Returns the description of a backup. If there is none, it is derived from the first bytes of
+    /// the file.
+    async fn describe_backup(&self, path: &str) -> Result<BackupDescription, StorageError> {
+        let file = self.require_file(path).await?;
+        if let Some(backup) = file.description {
             return Ok(backup);
         }
-        if file.is_cut {
-            return Err(StorageError::Unusable(format!(
+
+        if file.is_incomplete {
+            return Err(StorageError::UnusableBackup(format!(
                 "{} is incomplete: the program that wrote it did not finish",
-                self.display(path)
+                self.display_name(path)
             )));
         }
-        let method = self.recognise(path).await?.ok_or_else(|| {
-            let name = self.display(path);
-            StorageError::Unusable(format!(
+
+        let method = self.detect_method(path).await?.ok_or_else(|| {
+            let name = self.display_name(path);
+            StorageError::UnusableBackup(format!(
                 "{name} is neither a dump in SQL nor a backup of mariadb-backup"
             ))
         })?;
-        Ok(Backup::foreign(method, file.modified, file.size_bytes))
+        Ok(BackupDescription::from_foreign_file(
+            method,
+            file.modified,
+            file.size_bytes,
+        ))
     }
 
-    /// How a file was made, by its content. `None`: it is no backup.
-    async fn recognise(&self, path: &str) -> Result<Option<Method>, StorageError> {
-        recognise::method_of(self, path).await
+    /// Detects the backup method from the content of a file. Returns `None` if it is not a backup.
+    async fn detect_method(
+        &self,
+        path: &str,
+    ) -> Result<Option<BackupCreationMethod>, StorageError> {
+        detect::detect_method_in_storage(self, path).await
     }
 
-    /// Like [`Self::find`], for a file that must exist.
-    async fn get(&self, path: &str) -> Result<Stored, StorageError> {
-        let found = self.find(path).await?;
-        found.ok_or_else(|| StorageError::NotFound(self.display(path)))
+    /// Like [`Self::find_file`], but a missing file is an error.
+    async fn require_file(&self, path: &str) -> Result<StoredBackupFile, StorageError> {
+        let found = self.find_file(path).await?;
+        found.ok_or_else(|| StorageError::NotFound(self.display_name(path)))
     }
 
     /// Writes a small file.
-    async fn write(&self, path: &str, contents: &[u8]) -> Result<(), StorageError> {
-        let mut writer = self.create(path, contents.len() as u64).await?;
+    async fn write_file(&self, path: &str, contents: &[u8]) -> Result<(), StorageError> {
+        let mut writer = self.create_file(path, contents.len() as u64).await?;
         writer.write(contents).await?;
         writer.finish().await
     }
 
-    async fn write_description(&self, path: &str, backup: &Backup) -> Result<(), StorageError> {
-        let text = description_text(backup);
-        self.write(&description_path(path), text.as_bytes()).await
+    async fn write_description(
+        &self,
+        path: &str,
+        backup: &BackupDescription,
+    ) -> Result<(), StorageError> {
+        let text = description_json(backup);
+        self.write_file(&description_path(path), text.as_bytes())
+            .await
     }
 
     /// Deletes a backup, its stored binary logs and its description.
     async fn delete_backup(&self, path: &str) -> Result<(), StorageError> {
-        // While the file is listed, the deletion can be repeated.
+        // The file is deleted after its logs: as long as it is listed, the deletion can be
+        // repeated.
         self.delete_folder(&format!("{path}.binlogs")).await?;
         self.delete_file(path).await?;
         self.delete_file(&description_path(path)).await
     }
 
-    /// The description of a backup, after a comparison of its checksum if it has one.
-    async fn verify(
+    /// Returns the description of a backup, after verifying the file's checksum if the description
+    /// has one.
+    async fn verify_backup(
         &self,
         path: &str,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Backup, StorageError> {
-        let backup = self.describe(path).await?;
-        if backup.dump.sha256.is_some() {
-            let checksum = self.checksum(path, progress).await?;
-            checksum.compare(&self.display(path), &backup)?;
+        report_bytes: &mut dyn FnMut(u64),
+    ) -> Result<BackupDescription, StorageError> {
+        let backup = self.describe_backup(path).await?;
+        if backup.file.sha256.is_some() {
+            let checksum = self.compute_checksum(path, report_bytes).await?;
+            checksum.ensure_matches(&self.display_name(path), &backup)?;
         }
         Ok(backup)
     }
 }
 
-/// A file that is being written. It appears under its name only when it is finished.
+/// A file that is being written. The file appears under its name only when it is finished.
 #[async_trait(?Send)]
 pub trait FileWriter {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError>;
@@ -162,23 +187,28 @@ pub trait FileWriter {
     async fn finish(self: Box<Self>) -> Result<(), StorageError>;
 }
 
-impl Checksum {
-    /// # Errors
-    /// The file `name` is not what `backup` describes.
-    pub fn compare(&self, name: &str, backup: &Backup) -> Result<(), StorageError> {
-        let compared = backup.dump.compare(name, self.size, &self.sha256);
-        compared.map_err(StorageError::Unusable)
+impl FileChecksum {
+    /// Checks that the file `name` has the size and checksum that `backup` describes.
+    pub fn ensure_matches(
+        &self,
+        name: &str,
+        backup: &BackupDescription,
+    ) -> Result<(), StorageError> {
+        let compared = backup
+            .file
+            .verify_size_and_checksum(name, self.size, &self.sha256);
+        compared.map_err(StorageError::UnusableBackup)
     }
 }
 
-/// Computes a [`Checksum`] piece by piece.
+/// Computes a [`FileChecksum`] incrementally.
 #[derive(Default)]
-pub struct Hasher {
+pub struct ChecksumHasher {
     digest: Sha256,
     size: u64,
 }
 
-impl Hasher {
+impl ChecksumHasher {
     pub fn update(&mut self, bytes: &[u8]) {
         self.digest.update(bytes);
         self.size += bytes.len() as u64;
@@ -190,36 +220,36 @@ impl Hasher {
     }
 
     #[must_use]
-    pub fn finish(self) -> Checksum {
-        Checksum {
+    pub fn finish(self) -> FileChecksum {
+        FileChecksum {
             size: self.size,
-            sha256: hex(&self.digest.finalize()),
+            sha256: to_hex(&self.digest.finalize()),
         }
     }
 }
 
 /// A writer that reports how many bytes have passed.
-pub struct Counted<W, F> {
+pub struct CountingWriter<W, F> {
     inner: W,
-    progress: F,
-    size: u64,
+    report_bytes: F,
+    bytes_written: u64,
 }
 
-impl<W, F> Counted<W, F> {
-    pub const fn new(inner: W, progress: F) -> Self {
+impl<W, F> CountingWriter<W, F> {
+    pub const fn new(inner: W, report_bytes: F) -> Self {
         Self {
             inner,
-            progress,
-            size: 0,
+            report_bytes,
+            bytes_written: 0,
         }
     }
 }
 
-impl<W: Write, F: FnMut(u64)> Write for Counted<W, F> {
+impl<W: Write, F: FnMut(u64)> Write for CountingWriter<W, F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.inner.write(bytes)?;
-        self.size += written as u64;
-        (self.progress)(self.size);
+        self.bytes_written += written as u64;
+        (self.report_bytes)(self.bytes_written);
         Ok(written)
     }
 
@@ -232,11 +262,12 @@ fn description_path(path: &str) -> String {
     format!("{path}.json")
 }
 
-fn description_text(backup: &Backup) -> String {
+fn description_json(backup: &BackupDescription) -> String {
     serde_json::to_string_pretty(backup).expect("a description has only string keys") + "\n"
 }
 
 /// Parses the description of the file that messages call `name`.
-fn parse_description(name: &str, text: &str) -> Result<Backup, StorageError> {
-    readable(text).map_err(|why| StorageError::Unusable(format!("{name}.json {why}")))
+fn parse_description(name: &str, text: &str) -> Result<BackupDescription, StorageError> {
+    parse_description_json(text)
+        .map_err(|why| StorageError::UnusableBackup(format!("{name}.json {why}")))
 }

@@ -3,33 +3,46 @@
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::objects::{Scope, backup_of_object, list_backup_runs};
+use crate::api::objects::{NamespaceScope, list_backup_runs, parse_operator_backup};
 use crate::api::secret::read_secret_key;
-use crate::api::writes::{Denied, Resource, read};
-use crate::decide::backup::operator_source::{RunHistory, bucket_access, storage_folder};
-use crate::failure::{Failure, Kind};
-use crate::model::backup::Stored;
-use crate::model::backup::place::{OperatorObject, Place};
+use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
+use crate::decide::backup::operator_source::{
+    BackupRunHistory, parse_bucket_settings, storage_folder,
+};
+use crate::failure::{Failure, FailureKind};
+use crate::model::backup::StoredBackupFile;
+use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::fact::{Fact, Why};
-use crate::model::operator::{ApiGroup, BackupRun};
+use crate::model::operator::{BackupRun, OperatorApiGroup};
 
 use super::StorageError;
-use super::object::Environment;
+use super::object::ObjectStoreEnvironment;
 
-/// A Backup or a PhysicalBackup, as the API server has returned it.
-pub struct OperatorStorage<'a> {
+/// A `Backup` or `PhysicalBackup` object of mariadb-operator, read to find out where it stores its
+/// files.
+pub struct OperatorBackupStorage<'a> {
     api: &'a Api,
-    object: &'a OperatorObject,
+    object: &'a OperatorBackupName,
     manifest: Value,
 }
 
-impl<'a> OperatorStorage<'a> {
+impl<'a> OperatorBackupStorage<'a> {
+    /// Reads the object from the API server.
+    ///
     /// # Errors
-    /// There is no such object in any API group of the operator, or it cannot be read.
-    pub async fn read(api: &'a Api, object: &'a OperatorObject) -> Result<Self, Failure> {
-        let (namespace, kind) = (api.namespace(), object.kind);
-        for group in ApiGroup::ALL {
-            match read(api, Resource::Backups(group, kind), namespace, &object.name).await {
+    /// If it exists in no API group of the operator, or cannot be read.
+    pub async fn read(api: &'a Api, object: &'a OperatorBackupName) -> Result<Self, Failure> {
+        let namespace = api.namespace();
+        let kind = object.kind;
+        for group in OperatorApiGroup::ALL {
+            match read_object(
+                api,
+                ResourceKind::Backups(group, kind),
+                namespace,
+                &object.name,
+            )
+            .await
+            {
                 Ok(manifest) => {
                     return Ok(Self {
                         api,
@@ -37,98 +50,115 @@ impl<'a> OperatorStorage<'a> {
                         manifest,
                     });
                 }
-                Err(Denied::Gone) => {}
-                // A role for today's operator need not name its other API groups.
-                Err(Denied::Forbidden(_)) if group != ApiGroup::MariaDb => {}
+                Err(ChangeFailure::NotFound) => {}
+                // A role for the current operator need not cover its other API groups.
+                Err(ChangeFailure::Forbidden(_)) if group != OperatorApiGroup::MariaDb => {}
                 Err(denied) => return Err(StorageError::Cluster(denied.into()).into()),
             }
         }
 
-        let (kind, name) = (kind.name(), &object.name);
+        let kind = kind.kind_name();
+        let name = &object.name;
         let message = format!(
             "there is no {kind} {name} in namespace {namespace}, and no local file {object}"
         );
-        Err(Failure::new(Kind::NotFound, message)
+        Err(Failure::new(FailureKind::NotFound, message)
             .hint("`backup show` lists the backup objects of a cluster"))
     }
 
+    /// Returns the folder in which the object stores its backups.
+    ///
     /// # Errors
-    /// Its storage is no PVC, bucket or VolumeSnapshot.
-    pub fn folder(&self) -> Result<Place, Failure> {
+    /// If its storage is not a PVC, a bucket or a VolumeSnapshot.
+    pub fn backup_folder(&self) -> Result<BackupLocation, Failure> {
         storage_folder(self.object, &self.manifest["spec"]).map_err(|error| {
-            Failure::new(Kind::Usage, error.to_string())
+            Failure::new(FailureKind::Usage, error.to_string())
                 .hint("create a PVC for that volume, and name pvc/NAME/FILE")
         })
     }
 
-    /// The newest complete backup among the `files` of its folder.
+    /// Finds the newest complete backup among the `files` of the object's folder.
     ///
     /// # Errors
-    /// There is none, or the Jobs that tell a complete file from a part cannot be listed.
-    pub async fn newest_complete(
+    /// If there is none, or the Jobs that show which files are complete cannot be listed.
+    pub async fn newest_complete_backup(
         &self,
-        folder: &Place,
-        files: &[Stored],
-    ) -> Result<Place, Failure> {
-        let unreadable = || Failure::new(Kind::Other, format!("{} is not readable", self.object));
+        folder: &BackupLocation,
+        files: &[StoredBackupFile],
+    ) -> Result<BackupLocation, Failure> {
+        let unreadable = || {
+            Failure::new(
+                FailureKind::Other,
+                format!("{} is not readable", self.object),
+            )
+        };
         let mut backup =
-            backup_of_object(&self.manifest, self.object.kind).ok_or_else(unreadable)?;
+            parse_operator_backup(&self.manifest, self.object.kind).ok_or_else(unreadable)?;
 
-        let jobs = list_backup_runs(self.api, Scope::Namespace(self.api.namespace())).await;
+        let jobs =
+            list_backup_runs(self.api, NamespaceScope::Namespace(self.api.namespace())).await;
         let jobs = jobs
             .known()
             .map_err(|why| StorageError::Cluster(Why::clone(why)))?;
-        let own = jobs
+        let own_runs = jobs
             .values()
             .flatten()
-            .filter(|(owner, _)| owner.is(&backup));
-        let runs: Vec<BackupRun> = own.map(|(_, run)| run.clone()).collect();
+            .filter(|(owner, _)| owner.refers_to(&backup));
+        let runs: Vec<BackupRun> = own_runs.map(|(_, run)| run.clone()).collect();
         backup.runs = Fact::Known(runs.clone());
 
-        let history = RunHistory {
+        let history = BackupRunHistory {
             object: self.object,
             runs: &runs,
-            only_success: backup.last_success().filter(|_| backup.schedule.is_none()),
+            single_run_succeeded_at: backup.last_success().filter(|_| backup.schedule.is_none()),
         };
-        let may_have_files = backup.schedule.is_some() || history.only_success.is_some();
+        let may_have_files = backup.schedule.is_some() || history.single_run_succeeded_at.is_some();
         let newest = history
-            .newest_complete(folder, files)
+            .newest_complete_file(folder, files)
             .filter(|_| may_have_files);
+
         let newest = newest.ok_or_else(|| {
             let message = format!("{} has no complete backup in {folder}", self.object);
-            Failure::new(Kind::NotFound, message)
+            Failure::new(FailureKind::NotFound, message)
                 .hint(format!("`backup list {}` shows its files", self.object))
         })?;
         Ok(folder.join(&newest.name))
     }
 
-    /// The settings of its bucket. The credentials of the `user` apply only if the object names
-    /// none, as with a role of its service account.
+    /// Returns the settings for the object's bucket. The credentials in `environment`, which are
+    /// the user's, apply only if the object names none, as when its service account has a role.
     ///
     /// # Errors
-    /// A Secret that it names cannot be read.
-    pub async fn environment(&self, mut user: Environment) -> Result<Environment, Failure> {
-        let access = bucket_access(&self.manifest["spec"]);
+    /// If a Secret that the object names cannot be read.
+    pub async fn bucket_environment(
+        &self,
+        mut environment: ObjectStoreEnvironment,
+    ) -> Result<ObjectStoreEnvironment, Failure> {
+        let access = parse_bucket_settings(&self.manifest["spec"]);
         let named_by = self.object.to_string();
 
-        let has_credentials = access.secrets.iter().any(|(name, _)| !name.contains("SSE"));
-        user.variables.retain(|name, _| {
-            let is_of_store = name.starts_with("AWS_") || name.starts_with("AZURE_");
-            !(is_of_store && (has_credentials || name.contains("ENDPOINT_URL")))
+        let has_credentials = access
+            .secret_variables
+            .iter()
+            .any(|(name, _)| !name.contains("SSE"));
+        environment.variables.retain(|name, _| {
+            let is_store_variable = name.starts_with("AWS_") || name.starts_with("AZURE_");
+            !(is_store_variable && (has_credentials || name.contains("ENDPOINT_URL")))
         });
-        user.home.take_if(|_| has_credentials);
+        environment.home.take_if(|_| has_credentials);
 
         for (name, value) in access.variables {
-            user.variables.insert(name.to_owned(), value);
+            environment.variables.insert(name.to_owned(), value);
         }
-        for (name, key) in &access.secrets {
+        for (name, key) in &access.secret_variables {
             let value = read_secret_key(self.api, key, &named_by).await?;
             let value = String::from_utf8_lossy(&value).trim().to_owned();
-            user.variables.insert((*name).to_owned(), value);
+            environment.variables.insert((*name).to_owned(), value);
         }
-        if let Some(key) = &access.ca {
-            user.ca_bundle = Some(read_secret_key(self.api, key, &named_by).await?);
+        if let Some(key) = &access.ca_secret {
+            environment.ca_bundle = Some(read_secret_key(self.api, key, &named_by).await?);
         }
-        Ok(user)
+
+        Ok(environment)
     }
 }

@@ -1,4 +1,5 @@
-//! Backups as VolumeSnapshots. The description is an annotation, which only a complete snapshot gets.
+//! Backups as VolumeSnapshots. The description is an annotation, which only a complete snapshot
+//! gets.
 
 use std::cell::RefCell;
 use std::io::Write;
@@ -9,187 +10,231 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::Api;
-use crate::api::sql::connection::Connection;
-use crate::api::writes::{Denied, Resource, create, delete, merge, read, read_all};
-use crate::carry_out::backup::{Order, Sent, second};
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, apply_merge_patch, create_object, delete_object, read_all_objects,
+    read_object,
+};
+use crate::carry_out::backup::{BackupTask, TransferredBackup, now_in_whole_seconds};
 use crate::carry_out::in_pod;
-use crate::model::backup::{Backup, Dump, Method, Stored, readable};
+use crate::model::backup::{
+    BackupCreationMethod, BackupDescription, BackupFileInfo, StoredBackupFile,
+    parse_description_json,
+};
 use crate::model::fact::Why;
-use crate::model::position::Position;
+use crate::model::journal_summary::JOURNAL_LABEL;
+use crate::model::position::GaleraPosition;
 use crate::model::quantity::Quantity;
-use crate::model::undertaking::JOURNAL_LABEL;
 
-use super::{Checksum, FileWriter, Storage, StorageError};
+use super::{FileChecksum, FileWriter, Storage, StorageError};
 
-const DESCRIPTION: &str = "kubectl-mariadb/backup";
-/// Annotations are limited to 256 KiB in all.
-const LONGEST: usize = 200_000;
+const DESCRIPTION_ANNOTATION: &str = "kubectl-mariadb/backup";
+/// The size limit for a description. All annotations of an object together are limited to 256 KiB.
+const MAX_DESCRIPTION_BYTES: usize = 200_000;
 /// How long commits may be blocked until the storage has taken the snapshot.
-const BLOCKS: Duration = Duration::from_secs(60);
-/// The snapshot controller retries after an error, and then clears it. While commits are blocked,
-/// an error ends the backup after this time.
-const ERROR_LIMIT_WHILE_LOCKED: Duration = Duration::from_secs(10);
-/// The same once the snapshot is taken. The controller pauses up to 5 minutes between attempts.
-const ERROR_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// The lock ends with the session, and the server ends the session of a client that has vanished.
-const SESSION: &str = "SET SESSION lock_wait_timeout = 10, wait_timeout = 20";
-/// Without the flush, only the binary log would show that the last transactions were committed.
-const LOCK: [&str; 3] = [
+const COMMIT_BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a snapshot may report an error while commits are blocked. The snapshot controller
+/// retries after an error, and then clears it.
+const ERROR_TIMEOUT_WHILE_LOCKED: Duration = Duration::from_secs(10);
+/// How long a snapshot may report an error after it was taken. The controller pauses up to 5
+/// minutes between attempts.
+const ERROR_TIMEOUT_AFTER_UNLOCK: Duration = Duration::from_secs(15 * 60);
+/// Sets short timeouts, so that the server ends the session, and with it the backup lock, if this
+/// client vanishes.
+const SESSION_TIMEOUTS_SQL: &str = "SET SESSION lock_wait_timeout = 10, wait_timeout = 20";
+/// The statements that block commits. Without the flush, only the binary log would show that the
+/// last transactions were committed.
+const BLOCK_COMMITS_SQL: [&str; 3] = [
     "BACKUP STAGE START",
     "BACKUP STAGE BLOCK_COMMIT",
     "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS",
 ];
-/// Times in binary logs are those of the server.
-const POSITION: &str = "SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos, @@GLOBAL.gtid_binlog_pos, (SELECT VARIABLE_VALUE FROM \
+/// Selects the server's time and replication positions. Binary logs use the server's clock too.
+const POSITION_QUERY: &str = "SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos, @@GLOBAL.gtid_binlog_pos, (SELECT VARIABLE_VALUE FROM \
                         information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED')";
-/// A snapshot does not contain what is only in the memory of the node.
-const SYNC: &str = "sync -f \"$datadir\" && echo \"$done\"";
+/// Flushes the data directory to disk, because a snapshot misses what is only in the node's memory.
+const SYNC_COMMAND: &str = "sync -f \"$datadir\" && echo \"$done\"";
 
-/// A snapshot that is being made.
-pub struct NewSnapshot<'a> {
+/// A VolumeSnapshot that is being made.
+pub struct PendingVolumeSnapshot<'a> {
     api: &'a Api,
     name: &'a str,
-    class: Option<&'a str>,
-    check: Duration,
-    /// Its uid, while it is not complete.
-    open: RefCell<Option<String>>,
+    snapshot_class: Option<&'a str>,
+    check_interval: Duration,
+    /// The uid of the VolumeSnapshot, as long as it exists and is not complete.
+    incomplete_uid: RefCell<Option<String>>,
 }
 
-impl<'a> NewSnapshot<'a> {
-    /// `class`: the VolumeSnapshotClass, if not the default one. `check`: the pause between two checks.
+impl<'a> PendingVolumeSnapshot<'a> {
+    /// `snapshot_class` names the VolumeSnapshotClass; `None` selects the default one.
     #[must_use]
-    pub const fn new(api: &'a Api, name: &'a str, class: Option<&'a str>, check: Duration) -> Self {
+    pub const fn new(
+        api: &'a Api,
+        name: &'a str,
+        snapshot_class: Option<&'a str>,
+        check_interval: Duration,
+    ) -> Self {
         Self {
             api,
             name,
-            class,
-            check,
-            open: RefCell::new(None),
+            snapshot_class,
+            check_interval,
+            incomplete_uid: RefCell::new(None),
         }
     }
 
-    /// Takes it of the PVC `claim`, which contains `datadir`.
-    ///
-    /// # Errors
-    /// Why there is no such backup.
-    pub async fn take(
+    /// Takes a snapshot of the PVC `claim`, which contains `datadir`, and waits until it is ready
+    /// to use.
+    pub async fn take_snapshot(
         &self,
-        order: &Order<'_>,
+        task: &BackupTask<'_>,
         claim: &str,
         datadir: &str,
-        mut told: impl FnMut(&str),
-    ) -> Result<Backup, Why> {
-        self.create(claim, true).await?;
-        let left_out = order.unreplicated_rows().await;
-        let script = in_pod::plain_script(&[("datadir", datadir)], &[], SYNC);
-        let sync = || in_pod::printed(self.api, &order.pod, &script, BLOCKS);
-        // So that little remains to be written under the lock.
+        mut report_progress: impl FnMut(&str),
+    ) -> Result<BackupDescription, Why> {
+        self.create_object(claim, true).await?;
+        let omissions = task.unreplicated_row_notes().await;
+
+        let script = in_pod::build_plain_script(&[("datadir", datadir)], &[], SYNC_COMMAND);
+        let sync =
+            || in_pod::run_script_for_text(self.api, &task.pod, &script, COMMIT_BLOCK_TIMEOUT);
+        // Sync once in advance, so that little remains to be written under the lock.
         sync().await?;
-        let mut connection = Connection::open(self.api, &order.pod).await?;
+
+        let mut connection = SqlConnection::open(self.api, &task.pod).await?;
         let locked = async {
-            let backup = lock(order, &mut connection).await?;
+            let backup = block_commits(task, &mut connection).await?;
             sync().await?;
-            self.open.replace(self.create(claim, false).await?);
-            let mut errors = ErrorWatch::new(ERROR_LIMIT_WHILE_LOCKED);
+            self.incomplete_uid
+                .replace(self.create_object(claim, false).await?);
+            let mut errors = PersistentErrorDetector::new(ERROR_TIMEOUT_WHILE_LOCKED);
             loop {
-                let object = self.read().await?;
+                let object = self.read_object().await?;
                 if !object["status"]["creationTime"].is_null() {
                     break;
                 }
-                errors.observe(reported_error(&object))?;
-                connection.tell(SESSION).await?;
-                sleep(self.check.min(Duration::from_millis(100))).await;
+                errors.record_check(reported_error(&object))?;
+                connection.execute(SESSION_TIMEOUTS_SQL).await?;
+                sleep(self.check_interval.min(Duration::from_millis(100))).await;
             }
-            // It fails unless this session has held the lock all the time.
-            connection.tell("BACKUP STAGE END").await?;
+
+            // This fails unless the session has held the lock all the time.
+            connection.execute("BACKUP STAGE END").await?;
             Ok::<_, Why>(backup)
         };
-        let backup = timeout(BLOCKS, locked).await;
-        connection.end();
-        let late = |_| {
+        let backup = timeout(COMMIT_BLOCK_TIMEOUT, locked).await;
+        connection.close();
+
+        let timeout_error = |_| {
             Why::Failed(format!(
                 "the storage has not taken the snapshot within {} s",
-                BLOCKS.as_secs()
+                COMMIT_BLOCK_TIMEOUT.as_secs()
             ))
         };
-        let backup = backup.map_err(late)??;
-        told(&format!(
+        let backup = backup.map_err(timeout_error)??;
+
+        report_progress(&format!(
             "the snapshot is taken, and {} commits again; waiting until it is ready to use",
-            order.pod.name
+            task.pod.name
         ));
-        self.complete(Backup { left_out, ..backup }, told).await
+        self.finish_snapshot(
+            BackupDescription {
+                omissions,
+                ..backup
+            },
+            report_progress,
+        )
+        .await
     }
 
-    /// Returns its uid.
-    async fn create(&self, claim: &str, dry_run: bool) -> Result<Option<String>, Why> {
+    /// Creates the VolumeSnapshot, and returns its uid.
+    async fn create_object(&self, claim: &str, dry_run: bool) -> Result<Option<String>, Why> {
         let mut object = json!({
             "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshot",
-            "metadata": {"name": self.name, "labels": {JOURNAL_LABEL.0: JOURNAL_LABEL.1}, "annotations": {DESCRIPTION: "incomplete"}},
+            "metadata": {"name": self.name, "labels": {JOURNAL_LABEL.0: JOURNAL_LABEL.1}, "annotations": {DESCRIPTION_ANNOTATION: "incomplete"}},
             "spec": {"source": {"persistentVolumeClaimName": claim}},
         });
-        if let Some(class) = self.class {
-            object["spec"]["volumeSnapshotClassName"] = json!(class);
+        if let Some(snapshot_class) = self.snapshot_class {
+            object["spec"]["volumeSnapshotClassName"] = json!(snapshot_class);
         }
-        let made = create(
+
+        let created = create_object(
             self.api,
-            Resource::VolumeSnapshots,
+            ResourceKind::VolumeSnapshots,
             self.api.namespace(),
             &object,
             dry_run,
         )
         .await
-        .map_err(unserved)?;
-        Ok(made["metadata"]["uid"].as_str().map(str::to_owned))
+        .map_err(explain_missing_snapshot_api)?;
+        Ok(created["metadata"]["uid"].as_str().map(str::to_owned))
     }
 
-    async fn read(&self) -> Result<Value, Denied> {
+    async fn read_object(&self) -> Result<Value, ChangeFailure> {
         let namespace = self.api.namespace();
-        read(self.api, Resource::VolumeSnapshots, namespace, self.name).await
+        read_object(
+            self.api,
+            ResourceKind::VolumeSnapshots,
+            namespace,
+            self.name,
+        )
+        .await
     }
 
-    async fn wait_until_ready(&self, mut report: impl FnMut(&str)) -> Result<Value, Why> {
-        let mut errors = ErrorWatch::new(ERROR_LIMIT);
+    async fn wait_until_ready(&self, mut report_progress: impl FnMut(&str)) -> Result<Value, Why> {
+        let mut errors = PersistentErrorDetector::new(ERROR_TIMEOUT_AFTER_UNLOCK);
         loop {
-            let error = match self.read().await {
+            let error = match self.read_object().await {
                 Ok(object) if object["status"]["readyToUse"] == true => return Ok(object),
                 Ok(object) => reported_error(&object),
-                Err(Denied::Lost(error) | Denied::Busy(error)) => Some(error),
+                Err(ChangeFailure::OutcomeUnknown(error) | ChangeFailure::Busy(error)) => {
+                    Some(error)
+                }
                 Err(denied) => return Err(denied.into()),
             };
-            if let Some(error) = error.as_ref().filter(|_| errors.since.is_none()) {
-                report(&format!(
+
+            if let Some(error) = error.as_ref().filter(|_| errors.failing_since.is_none()) {
+                report_progress(&format!(
                     "still waiting, because this error may pass: {error}"
                 ));
             }
-            errors.observe(error)?;
-            sleep(self.check).await;
+            errors.record_check(error)?;
+            sleep(self.check_interval).await;
         }
     }
 
-    async fn complete(&self, mut backup: Backup, report: impl FnMut(&str)) -> Result<Backup, Why> {
-        let object = self.wait_until_ready(report).await?;
-        backup.dump.size_bytes = size(&object);
-        let text = Some(json!(backup).to_string()).filter(|text| text.len() <= LONGEST);
+    async fn finish_snapshot(
+        &self,
+        mut backup: BackupDescription,
+        report_progress: impl FnMut(&str),
+    ) -> Result<BackupDescription, Why> {
+        let object = self.wait_until_ready(report_progress).await?;
+        backup.file.size_bytes = restore_size_bytes(&object);
+
+        let text =
+            Some(json!(backup).to_string()).filter(|text| text.len() <= MAX_DESCRIPTION_BYTES);
         let text = text.unwrap_or_else(|| json!(backup.without_databases()).to_string());
-        let patch = json!({"metadata": {"uid": self.open.borrow().clone(), "annotations": {DESCRIPTION: text}}});
-        merge(
+        let patch = json!({"metadata": {"uid": self.incomplete_uid.borrow().clone(), "annotations": {DESCRIPTION_ANNOTATION: text}}});
+        apply_merge_patch(
             self.api,
-            Resource::VolumeSnapshots,
+            ResourceKind::VolumeSnapshots,
             self.api.namespace(),
             self.name,
             &patch,
         )
         .await?;
-        self.open.take();
+
+        self.incomplete_uid.take();
         Ok(backup)
     }
 
-    /// Deletes it unless it is complete. If that fails, it is listed as incomplete.
-    pub async fn abandon(&self) {
-        if let Some(uid) = self.open.take() {
-            let _ = delete(
+    /// Deletes the VolumeSnapshot unless it is complete. If the deletion fails, the snapshot is
+    /// listed as incomplete.
+    pub async fn delete_if_incomplete(&self) {
+        if let Some(uid) = self.incomplete_uid.take() {
+            let _ = delete_object(
                 self.api,
-                Resource::VolumeSnapshots,
+                ResourceKind::VolumeSnapshots,
                 self.api.namespace(),
                 self.name,
                 &uid,
@@ -200,25 +245,29 @@ impl<'a> NewSnapshot<'a> {
     }
 }
 
-/// Tells an error that passes from one that stays.
-struct ErrorWatch {
+/// Distinguishes a transient error from a persistent one.
+struct PersistentErrorDetector {
     limit: Duration,
-    since: Option<Instant>,
+    failing_since: Option<Instant>,
 }
 
-impl ErrorWatch {
+impl PersistentErrorDetector {
     const fn new(limit: Duration) -> Self {
-        Self { limit, since: None }
+        Self {
+            limit,
+            failing_since: None,
+        }
     }
 
     /// Fails once there has been an error at every check for longer than the limit.
-    fn observe(&mut self, error: Option<String>) -> Result<(), Why> {
+    fn record_check(&mut self, error: Option<String>) -> Result<(), Why> {
         let Some(error) = error else {
-            self.since = None;
+            self.failing_since = None;
             return Ok(());
         };
-        let since = self.since.get_or_insert_with(Instant::now);
-        // No retry brings a missing class.
+        let since = self.failing_since.get_or_insert_with(Instant::now);
+
+        // Retrying cannot fix a missing snapshot class.
         let lacks_class = ["snapshot class", "snapshotclass"]
             .iter()
             .any(|words| error.to_lowercase().contains(words));
@@ -229,72 +278,85 @@ impl ErrorWatch {
     }
 }
 
-/// The snapshot controller also reports its own conflicts, which are no errors of the storage.
+/// Returns the error in the status of a VolumeSnapshot. Update conflicts of the snapshot controller
+/// are ignored, because they are not errors of the storage.
 fn reported_error(object: &Value) -> Option<String> {
     let message = object["status"]["error"]["message"].as_str()?;
     (!message.contains("the object has been modified")).then(|| message.to_owned())
 }
 
-/// Blocks commits, and describes the state at that moment. A Galera member desyncs itself meanwhile, so that the others continue.
-async fn lock(order: &Order<'_>, connection: &mut Connection) -> Result<Backup, Why> {
-    let began = second(order.clock);
-    for statement in [SESSION].into_iter().chain(LOCK) {
-        let unlocked = |denied| {
+/// Blocks commits, and describes the state at that moment. A Galera member desyncs itself
+/// meanwhile, so that the others continue.
+async fn block_commits(
+    task: &BackupTask<'_>,
+    connection: &mut SqlConnection,
+) -> Result<BackupDescription, Why> {
+    let started_at = now_in_whole_seconds(task.clock);
+    for statement in [SESSION_TIMEOUTS_SQL].into_iter().chain(BLOCK_COMMITS_SQL) {
+        let lock_error = |denied| {
             Why::Failed(format!(
                 "commits on {} could not be blocked: {}",
-                order.pod.name,
+                task.pod.name,
                 Why::from(denied)
             ))
         };
-        connection.tell(statement).await.map_err(unlocked)?;
+        connection.execute(statement).await.map_err(lock_error)?;
     }
-    let rows = connection.tell(POSITION).await?;
-    let Some([Some(clock), current, logged, seqno]) = rows.first().map(Vec::as_slice) else {
+
+    let rows = connection.execute(POSITION_QUERY).await?;
+    let Some([Some(server_time), current_gtid, binlog_gtid, seqno]) =
+        rows.first().map(Vec::as_slice)
+    else {
         return Err(Why::Failed(format!(
             "{} did not report its position",
-            order.pod.name
+            task.pod.name
         )));
     };
-    let gtid = if order.galera_position.is_some() {
-        logged
+
+    let gtid = if task.galera_position.is_some() {
+        binlog_gtid
     } else {
-        current
+        current_gtid
     }
     .clone()
     .filter(|gtid| !gtid.is_empty());
-    let ended = clock
+    let ended_at = server_time
         .parse()
         .ok()
-        .and_then(|clock| jiff::Timestamp::from_second(clock).ok());
-    let sent = Sent {
-        dump: Dump {
+        .and_then(|server_time| jiff::Timestamp::from_second(server_time).ok());
+
+    let transferred = TransferredBackup {
+        dump: BackupFileInfo {
             compression: None,
             size_bytes: 0,
             sha256: None,
         },
-        left_out: Vec::new(),
+        omissions: Vec::new(),
         accounts: Vec::new(),
         gtid,
-        ended,
+        ended_at,
     };
+
     let seqno = seqno.as_deref().and_then(|seqno| seqno.parse().ok());
-    Ok(Backup {
-        galera_position: order.galera_position.map(|at| Position { seqno, ..at }),
-        ..order.described(began, sent)
+    Ok(BackupDescription {
+        galera_position: task
+            .galera_position
+            .map(|at| GaleraPosition { seqno, ..at }),
+        ..task.build_description(started_at, transferred)
     })
 }
 
-fn unserved(denied: Denied) -> Why {
+fn explain_missing_snapshot_api(denied: ChangeFailure) -> Why {
     match denied {
-        Denied::Gone => Why::Failed(
+        ChangeFailure::NotFound => Why::Failed(
             "this Kubernetes has no VolumeSnapshots: they require a CSI driver and the snapshot controller".to_owned(),
         ),
         denied => denied.into(),
     }
 }
 
-/// The least size of a volume for it; 0: the storage does not report one.
-fn size(object: &Value) -> u64 {
+/// Returns the minimum size of a volume for the snapshot, or 0 if the storage reports none.
+fn restore_size_bytes(object: &Value) -> u64 {
     object["status"]["restoreSize"]
         .as_str()
         .and_then(|size| size.parse::<Quantity>().ok())
@@ -302,25 +364,28 @@ fn size(object: &Value) -> u64 {
         .unwrap_or(0)
 }
 
-fn stored(object: &Value) -> Option<Stored> {
-    let (metadata, is_ready) = (&object["metadata"], object["status"]["readyToUse"] == true);
+fn parse_volume_snapshot(object: &Value) -> Option<StoredBackupFile> {
+    let metadata = &object["metadata"];
+    let is_ready = object["status"]["readyToUse"] == true;
     let modified = object["status"]["creationTime"]
         .as_str()
         .or(metadata["creationTimestamp"].as_str())?
         .parse()
         .ok()?;
-    let backup = metadata["annotations"][DESCRIPTION]
+    let description = metadata["annotations"][DESCRIPTION_ANNOTATION]
         .as_str()
-        .and_then(|text| readable(text).ok())
+        .and_then(|text| parse_description_json(text).ok())
         .filter(|_| is_ready);
+
     // Without a description, the lock may have ended before the snapshot was taken.
-    let is_cut = !is_ready || backup.is_none() && !metadata["annotations"][DESCRIPTION].is_null();
-    Some(Stored {
+    let is_incomplete = !is_ready
+        || description.is_none() && !metadata["annotations"][DESCRIPTION_ANNOTATION].is_null();
+    Some(StoredBackupFile {
         name: metadata["name"].as_str()?.to_owned(),
-        size_bytes: size(object),
+        size_bytes: restore_size_bytes(object),
         modified,
-        backup,
-        is_cut,
+        description,
+        is_incomplete,
     })
 }
 
@@ -335,16 +400,16 @@ impl<'a> SnapshotStorage<'a> {
         Self { api }
     }
 
-    async fn object(&self, name: &str) -> Result<Option<Value>, Why> {
-        match read(
+    async fn find_object(&self, name: &str) -> Result<Option<Value>, Why> {
+        match read_object(
             self.api,
-            Resource::VolumeSnapshots,
+            ResourceKind::VolumeSnapshots,
             self.api.namespace(),
             name,
         )
         .await
         {
-            Err(Denied::Gone) => Ok(None),
+            Err(ChangeFailure::NotFound) => Ok(None),
             object => Ok(Some(object?)),
         }
     }
@@ -352,58 +417,77 @@ impl<'a> SnapshotStorage<'a> {
 
 #[async_trait(?Send)]
 impl Storage for SnapshotStorage<'_> {
-    fn display(&self, name: &str) -> String {
+    fn display_name(&self, name: &str) -> String {
         format!("volumesnapshot/{name}")
     }
 
-    /// Those whose names begin with `prefix`.
-    async fn list(&self, prefix: &str) -> Result<Vec<Stored>, StorageError> {
-        let objects = read_all(self.api, Resource::VolumeSnapshots, self.api.namespace());
-        let objects = objects.await.map_err(unserved)?;
-        let snapshots = objects.iter().filter_map(stored);
+    /// Lists the snapshots whose names begin with `prefix`.
+    async fn list_files(&self, prefix: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
+        let objects = read_all_objects(
+            self.api,
+            ResourceKind::VolumeSnapshots,
+            self.api.namespace(),
+        );
+        let objects = objects.await.map_err(explain_missing_snapshot_api)?;
+        let snapshots = objects.iter().filter_map(parse_volume_snapshot);
         Ok(snapshots.filter(|it| it.name.starts_with(prefix)).collect())
     }
 
-    async fn find(&self, name: &str) -> Result<Option<Stored>, StorageError> {
-        Ok(self.object(name).await?.as_ref().and_then(stored))
+    async fn find_file(&self, name: &str) -> Result<Option<StoredBackupFile>, StorageError> {
+        Ok(self
+            .find_object(name)
+            .await?
+            .as_ref()
+            .and_then(parse_volume_snapshot))
     }
 
-    /// Also of a snapshot that another program has made.
-    async fn describe(&self, name: &str) -> Result<Backup, StorageError> {
-        let snapshot = self.get(name).await?;
-        if snapshot.is_cut {
-            return Err(StorageError::Unusable(format!(
+    /// Describes a snapshot, including one that another program has made.
+    async fn describe_backup(&self, name: &str) -> Result<BackupDescription, StorageError> {
+        let snapshot = self.require_file(name).await?;
+        if snapshot.is_incomplete {
+            return Err(StorageError::UnusableBackup(format!(
                 "the VolumeSnapshot {name} is incomplete, or not ready to use"
             )));
         }
-        let foreign = || Backup::foreign(Method::Snapshot, snapshot.modified, snapshot.size_bytes);
-        Ok(snapshot.backup.unwrap_or_else(foreign))
+        let foreign = || {
+            BackupDescription::from_foreign_file(
+                BackupCreationMethod::Snapshot,
+                snapshot.modified,
+                snapshot.size_bytes,
+            )
+        };
+        Ok(snapshot.description.unwrap_or_else(foreign))
     }
 
-    async fn read(&self, name: &str, _sink: &mut dyn Write) -> Result<Checksum, StorageError> {
-        Err(StorageError::NotAFile(self.display(name)))
+    async fn read_file(
+        &self,
+        name: &str,
+        _sink: &mut dyn Write,
+    ) -> Result<FileChecksum, StorageError> {
+        Err(StorageError::NotAFile(self.display_name(name)))
     }
 
-    async fn create<'s>(
+    async fn create_file<'s>(
         &'s self,
         name: &str,
         _expected_size: u64,
     ) -> Result<Box<dyn FileWriter + 's>, StorageError> {
-        Err(StorageError::NotAFile(self.display(name)))
+        Err(StorageError::NotAFile(self.display_name(name)))
     }
 
     async fn delete_file(&self, name: &str) -> Result<(), StorageError> {
-        let object = self.object(name).await?;
+        let object = self.find_object(name).await?;
         let Some(uid) = object
             .as_ref()
             .and_then(|it| it["metadata"]["uid"].as_str())
         else {
             return Ok(());
         };
+
         let namespace = self.api.namespace();
-        match delete(
+        match delete_object(
             self.api,
-            Resource::VolumeSnapshots,
+            ResourceKind::VolumeSnapshots,
             namespace,
             name,
             uid,
@@ -411,13 +495,13 @@ impl Storage for SnapshotStorage<'_> {
         )
         .await
         {
-            Ok(()) | Err(Denied::Gone) => Ok(()),
+            Ok(()) | Err(ChangeFailure::NotFound) => Ok(()),
             Err(denied) => Err(Why::from(denied).into()),
         }
     }
 
     async fn delete_folder(&self, name: &str) -> Result<(), StorageError> {
-        Err(StorageError::NotAFile(self.display(name)))
+        Err(StorageError::NotAFile(self.display_name(name)))
     }
 
     async fn delete_backup(&self, name: &str) -> Result<(), StorageError> {
@@ -426,17 +510,4 @@ impl Storage for SnapshotStorage<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn only_an_error_that_stays_ends_the_wait() {
-        let throttled = || Some("rpc error: request limit exceeded".to_owned());
-        let mut errors = ErrorWatch::new(ERROR_LIMIT);
-        for error in [throttled(), None, throttled(), throttled()] {
-            assert_eq!(errors.observe(error), Ok(()));
-            sleep(ERROR_LIMIT * 2 / 3).await;
-        }
-        assert!(errors.observe(throttled()).is_err());
-    }
-}
+mod tests;

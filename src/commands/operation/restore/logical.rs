@@ -1,208 +1,226 @@
-//! `restore` of a dump: gets it as a local file, reads it, and asks the cluster what it has.
+//! Prepares the `restore` of a dump: gets it as a local file, reads it, and lists what the cluster
+//! already has.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::carry_out::backup::restore::scan;
-use crate::carry_out::backup::restore::survey::survey;
-use crate::carry_out::backup::storage::local::{Part, remove};
-use crate::cli::Request;
-use crate::cli::backup::Beside;
-use crate::cli::operation::Restore;
+use crate::carry_out::backup::restore::scan_dump;
+use crate::carry_out::backup::restore::survey::survey_cluster;
+use crate::carry_out::backup::storage::local::{PartialFile, remove_local_backup};
+use crate::cli::CommandLine;
+use crate::cli::backup::HelperPodArgs;
+use crate::cli::operation::RestoreArgs;
 use crate::cli::write::DryRun;
-use crate::commands::backup::{Extraction, Near, Site, free};
-use crate::commands::operation::begin::whole;
-use crate::decide::operation::intent::Intent;
+use crate::commands::backup::{
+    AccessibleBackup, ClusterHandle, DumpExtraction, ensure_can_create_file,
+};
+use crate::commands::operation::begin::begin_for_cluster;
+use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::restore::{RestoreRequest, target_server};
 use crate::decide::restore::forecast::forecast_inventory;
-use crate::decide::restore::job::Situation;
-use crate::decide::restore::scope::Scope;
-use crate::failure::{Exit, Failure, Kind};
+use crate::decide::restore::job::RestoreSituation;
+use crate::decide::restore::scope::RestoreScope;
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::format::FileFormat;
-use crate::model::backup::place::Place;
-use crate::model::backup::{Backup, Dump, Method};
-use crate::model::dump::ReadOptions;
-use crate::model::dump::inventory::Inventory;
+use crate::model::backup::place::BackupLocation;
+use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupFileInfo};
+use crate::model::dump::DumpReadOptions;
+use crate::model::dump::inventory::DumpInventory;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::observe::{self, Depth};
+use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::process::{Process, run_async, until_interrupted};
 
-use super::{absolute, check_window};
+use super::{absolute_path_string, ensure_binlogs_cover_time};
 
-/// The length of the name of a restore in its scratch databases.
-const ID_LENGTH: usize = 6;
+/// The length of the id that identifies a restore in the names of its scratch databases.
+const RESTORE_ID_LENGTH: usize = 6;
 
-pub(super) fn restore(
-    request: &Request,
-    args: &Restore,
+pub(super) fn run_logical_restore(
+    request: &CommandLine,
+    args: &RestoreArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let mut own_files = Vec::new();
-    let prepared = Files::choose(args, process).and_then(|files| {
-        let from = spool_stdin(args, &files, process, &mut own_files)?;
-        let mut preparation = Preparation {
+    let mut temporary_files = Vec::new();
+    let prepared = LocalRestoreFiles::from_args(args, process).and_then(|files| {
+        let backup_place = spool_stdin(args, &files, process, &mut temporary_files)?;
+        let mut preparation = LogicalRestorePreparation {
             request,
             args,
-            from,
+            backup_place,
             files,
-            own_files: &mut own_files,
+            temporary_files: &mut temporary_files,
         };
-        run_async(false, Box::pin(preparation.run(process, printer)))
+        run_async(
+            false,
+            Box::pin(preparation.prepare_request(process, printer)),
+        )
     });
 
     let (exit, may_be_resumed) = match prepared {
         Ok(restore) => {
-            let intent = Intent::Restore(Box::new(restore));
-            let exit = whole(&intent, request, &args.whole, process, printer);
+            let intent = Intent::LogicalRestore(Box::new(restore));
+            let exit = begin_for_cluster(&intent, request, &args.whole, process, printer);
             (
                 exit,
                 matches!(exit, Exit::Failed | Exit::TimedOut | Exit::Interrupted),
             )
         }
-        Err(failure) => (printer.fail(&failure), false),
+        Err(failure) => (printer.print_failure(&failure), false),
     };
+
     if !may_be_resumed {
-        own_files.iter().for_each(|file| remove(file));
+        temporary_files
+            .iter()
+            .for_each(|file| remove_local_backup(file));
     }
     exit
 }
 
 /// The local files that a restore writes.
-struct Files {
+struct LocalRestoreFiles {
     save_to: PathBuf,
-    /// For a dump that is made or copied first.
-    dump: PathBuf,
+    /// Where a dump is written if it has to be made or copied first.
+    dump_path: PathBuf,
 }
 
-impl Files {
-    fn choose(args: &Restore, process: &Process) -> Result<Self, Failure> {
+impl LocalRestoreFiles {
+    fn from_args(args: &RestoreArgs, process: &Process) -> Result<Self, Failure> {
         if args.replicas.is_some() {
             return Err(Failure::new(
-                Kind::Usage,
+                FailureKind::Usage,
                 "--replicas requires --method physical",
             ));
         }
+
         let time = process.clock.now().strftime("%Y%m%dT%H%M%SZ");
         let name = if args.reads_stdin() {
             "stdin".to_owned()
         } else {
-            args.from.local_name()
+            args.from.local_file_name()
         };
 
-        let before = PathBuf::from(format!("{name}.before-{time}.sql.zst"));
+        let default_name = PathBuf::from(format!("{name}.before-{time}.sql.zst"));
         let save_to = match (&args.save_to, &args.from) {
             (Some(file), _) => file.clone(),
-            (None, Place::Local(backup)) if can_write_beside(backup) => {
-                backup.with_file_name(before)
+            (None, BackupLocation::Local(backup)) if is_directory_writable(backup) => {
+                backup.with_file_name(default_name)
             }
-            (None, _) => before,
+            (None, _) => default_name,
         };
-        free(&save_to)?;
-        FileFormat::of_name(&save_to.to_string_lossy())
-            .map_err(|error| Failure::new(Kind::Usage, error.to_string()))?;
-        if args.whole.write.dry_run == DryRun::None && !can_write_beside(&save_to) {
+        ensure_can_create_file(&save_to)?;
+        FileFormat::from_file_name(&save_to.to_string_lossy())
+            .map_err(|error| Failure::new(FailureKind::Usage, error.to_string()))?;
+        if args.whole.write.dry_run == DryRun::None && !is_directory_writable(&save_to) {
             let failure = Failure::new(
-                Kind::Usage,
+                FailureKind::Usage,
                 format!("{} cannot be written", save_to.display()),
             );
             return Err(failure.hint("name a file for what is replaced with --save-to"));
         }
 
-        let dump = save_to.with_file_name(format!("{name}.dump-{time}"));
-        Ok(Self { save_to, dump })
+        let dump_path = save_to.with_file_name(format!("{name}.dump-{time}"));
+        Ok(Self { save_to, dump_path })
     }
 }
 
-fn can_write_beside(file: &Path) -> bool {
+fn is_directory_writable(file: &Path) -> bool {
     tempfile::tempfile_in(file.with_file_name(".")).is_ok()
 }
 
-/// The backup. One on stdin is copied to a file, because it is read several times.
+/// Returns the location of the backup. A backup on stdin is first copied to a file, because it is
+/// read several times.
 fn spool_stdin(
-    args: &Restore,
-    files: &Files,
+    args: &RestoreArgs,
+    files: &LocalRestoreFiles,
     process: &mut Process,
-    own_files: &mut Vec<PathBuf>,
-) -> Result<Place, Failure> {
+    temporary_files: &mut Vec<PathBuf>,
+) -> Result<BackupLocation, Failure> {
     if !args.reads_stdin() {
         return Ok(args.from.clone());
     }
     if !args.whole.write.yes && args.whole.write.dry_run == DryRun::None {
-        let failure = Failure::new(Kind::Usage, "with --from -, stdin cannot confirm the plan");
+        let failure = Failure::new(
+            FailureKind::Usage,
+            "with --from -, stdin cannot confirm the plan",
+        );
         return Err(failure.hint("read the plan with --dry-run, then add --yes"));
     }
 
     let file = files
-        .dump
+        .dump_path
         .with_extension(format!("stdin-{}", process.session()));
-    let copied = Part::create(&file).and_then(|mut part| {
+    let copied = PartialFile::create(&file).and_then(|mut part| {
         std::io::copy(&mut process.stdin, &mut part.file)?;
-        part.keep()
+        part.commit()
     });
     copied.map_err(|error| {
         Failure::new(
-            Kind::Other,
+            FailureKind::Other,
             format!("stdin cannot be copied to {}: {error}", file.display()),
         )
     })?;
-    own_files.push(file.clone());
-    Ok(Place::Local(file))
+
+    temporary_files.push(file.clone());
+    Ok(BackupLocation::Local(file))
 }
 
 /// What a restore loads.
-enum Source {
-    Dump(PathBuf, Option<Backup>),
-    /// A dry run makes no dump of a physical backup, and applies no binary logs.
-    Forecast(Backup),
+enum RestoreSource {
+    Dump(PathBuf, Option<BackupDescription>),
+    /// Only the description of the backup: a dry run makes no dump of a physical backup, and
+    /// applies no binary logs.
+    DescriptionOnly(BackupDescription),
 }
 
-struct Preparation<'a> {
-    request: &'a Request,
-    args: &'a Restore,
-    from: Place,
-    files: Files,
+struct LogicalRestorePreparation<'a> {
+    request: &'a CommandLine,
+    args: &'a RestoreArgs,
+    backup_place: BackupLocation,
+    files: LocalRestoreFiles,
     /// Copies and extracts, which are deleted unless `operation resume` may need them.
-    own_files: &'a mut Vec<PathBuf>,
+    temporary_files: &'a mut Vec<PathBuf>,
 }
 
-impl Preparation<'_> {
-    async fn run(
+impl LogicalRestorePreparation<'_> {
+    async fn prepare_request(
         &mut self,
         process: &Process,
         printer: &mut Printer,
     ) -> Result<RestoreRequest, Failure> {
-        let site = Site::find(self.request, self.args.whole.target.as_ref(), None, process).await?;
-        let depth = Depth {
-            exec: true,
+        let site =
+            ClusterHandle::find(self.request, self.args.whole.target.as_ref(), None, process)
+                .await?;
+        let depth = ObserveOptions {
+            should_exec: true,
             pod_timeout: self.request.pod_timeout,
             clock: process.clock,
         };
-        let seen = Box::pin(observe::cluster(&site.api, &site.target, depth)).await?;
+        let snapshot = Box::pin(observe::observe_cluster(&site.api, &site.target, depth)).await?;
 
         let mut description = None;
-        let situation = match target_server(&seen) {
+        let situation = match target_server(&snapshot) {
             Err(refusal) => Err(refusal),
             Ok(server) => {
-                let source = Box::pin(self.source(&site, printer)).await?;
+                let source = Box::pin(self.fetch_source(&site, printer)).await?;
                 description = match &source {
-                    Source::Dump(_, backup) => backup.clone(),
-                    Source::Forecast(backup) => Some(backup.clone()),
+                    RestoreSource::Dump(_, backup) => backup.clone(),
+                    RestoreSource::DescriptionOnly(backup) => Some(backup.clone()),
                 };
-                let reading = self.situation(&site, &seen, server, source);
+                let reading = self.inspect_dump_and_server(&site, &snapshot, server, source);
                 Ok(until_interrupted(process.signals, Box::pin(reading)).await?)
             }
         };
 
-        let (source, as_of) = match description
+        let (source_name, as_of) = match description
             .as_ref()
             .filter(|backup| backup.origin.is_some())
         {
             Some(backup) => (
-                backup.cluster(),
+                backup.describe_cluster(),
                 self.args.to_time.unwrap_or(backup.as_of()).to_string(),
             ),
             None if self.args.reads_stdin() => ("the dump on stdin".to_owned(), String::new()),
@@ -212,43 +230,56 @@ impl Preparation<'_> {
             flags: format!(
                 " --from {}{}",
                 self.args.from,
-                self.args.selection().flags()
+                self.args.selection().to_flags()
             ),
-            source,
+            source_name,
             as_of,
             description,
-            save_to: absolute(&self.files.save_to)?,
+            save_to: absolute_path_string(&self.files.save_to)?,
             situation,
         })
     }
 
-    async fn source(&mut self, site: &Site<'_>, printer: &mut Printer) -> Result<Source, Failure> {
-        let beside = Beside {
+    async fn fetch_source(
+        &mut self,
+        site: &ClusterHandle<'_>,
+        printer: &mut Printer,
+    ) -> Result<RestoreSource, Failure> {
+        let beside = HelperPodArgs {
             timeout: self.args.whole.write.timeout,
-            ..Beside::default()
+            ..HelperPodArgs::default()
         };
-        let storages = site.storages(&beside);
-        let is_sql = match (&self.from, storages.describe(&self.from).await) {
-            (_, Ok(backup)) => backup.method == Method::Logical,
-            // Reading it tells more exactly what is wrong, unless it is a folder.
-            (Place::Local(file), Err(_)) if !file.is_dir() => true,
+        let storages = site.storage_opener(&beside);
+        let is_sql = match (
+            &self.backup_place,
+            storages.describe_backup(&self.backup_place).await,
+        ) {
+            (_, Ok(backup)) => backup.method == BackupCreationMethod::Logical,
+            // Reading the file gives a more precise error, unless it is a directory.
+            (BackupLocation::Local(file), Err(_)) if !file.is_dir() => true,
             (_, Err(failure)) => return Err(failure),
         };
 
         if is_sql && self.args.to_time.is_none() {
-            let folder = self.files.dump.with_file_name("");
-            let local = storages.local_backup(&self.from, &folder, printer).await;
-            let mut local = local.map_err(|failure| self.unusable(failure))?;
-            local.keep();
-            if !matches!(self.from, Place::Local(_)) {
-                self.own_files.push(local.path.clone());
+            let folder = self.files.dump_path.with_file_name("");
+            let local = storages
+                .fetch_local_backup(&self.backup_place, &folder, printer)
+                .await;
+            let mut local = local.map_err(|failure| self.refuse_unusable_backup(failure))?;
+            local.keep_on_disk();
+            if !matches!(self.backup_place, BackupLocation::Local(_)) {
+                self.temporary_files.push(local.path.clone());
             }
-            return Ok(Source::Dump(local.path.clone(), local.description.take()));
+            return Ok(RestoreSource::Dump(
+                local.path.clone(),
+                local.description.take(),
+            ));
         }
+
         if self.args.whole.write.dry_run != DryRun::None {
-            let backup = storages.describe(&self.from).await?;
-            check_window(site, self.request, self.args, printer).await?;
-            return Ok(Source::Forecast(backup));
+            let backup = storages.describe_backup(&self.backup_place).await?;
+            ensure_binlogs_cover_time(site, self.request, self.args, printer).await?;
+            return Ok(RestoreSource::DescriptionOnly(backup));
         }
 
         let selection = self.args.selection();
@@ -257,89 +288,98 @@ impl Preparation<'_> {
             .into_iter()
             .map(str::to_owned)
             .collect();
-        let near = Near::get(&self.from, &storages, printer).await?;
-        let extraction = Extraction {
-            near: &near,
-            to: &self.files.dump,
+        let local_copy = AccessibleBackup::prepare(&self.backup_place, &storages, printer).await?;
+        let extraction = DumpExtraction {
+            source: &local_copy,
+            output_path: &self.files.dump_path,
             to_time: self.args.to_time,
             databases: &databases,
         };
         let backup = extraction
             .run(site, &beside, self.request.pod_timeout, printer)
             .await?;
-        self.own_files.push(self.files.dump.clone());
-        Ok(Source::Dump(self.files.dump.clone(), Some(backup)))
+        self.temporary_files.push(self.files.dump_path.clone());
+        Ok(RestoreSource::Dump(
+            self.files.dump_path.clone(),
+            Some(backup),
+        ))
     }
 
-    /// A local backup that is missing or damaged.
-    fn unusable(&self, failure: Failure) -> Failure {
-        match self.from {
-            Place::Local(_) if failure.kind != Kind::Interrupted => {
-                Failure::new(Kind::Refused, failure.message)
+    /// Turns the failure to read a missing or damaged local backup into a refusal.
+    fn refuse_unusable_backup(&self, failure: Failure) -> Failure {
+        match self.backup_place {
+            BackupLocation::Local(_) if failure.kind != FailureKind::Interrupted => {
+                Failure::new(FailureKind::Refused, failure.message)
                     .hint("choose another backup; nothing was changed")
             }
             _ => failure,
         }
     }
 
-    async fn situation(
+    async fn inspect_dump_and_server(
         &self,
-        site: &Site<'_>,
-        seen: &Snapshot,
+        site: &ClusterHandle<'_>,
+        snapshot: &Snapshot,
         server: Ordinal,
-        source: Source,
-    ) -> Result<Situation, Failure> {
-        let folds_names = seen.members[&server]
+        source: RestoreSource,
+    ) -> Result<RestoreSituation, Failure> {
+        let has_case_insensitive_names = snapshot.members[&server]
             .server
             .known()
-            .is_ok_and(|server| server.folds_names);
+            .is_ok_and(|server| server.has_case_insensitive_names);
         let mut selection = self.args.selection();
-        if folds_names {
-            selection = selection.in_lower_case();
+        if has_case_insensitive_names {
+            selection = selection.into_lower_case();
         }
-        let read_options = ReadOptions {
+        let read_options = DumpReadOptions {
             default_database: selection.default_database().to_owned(),
-            folds_names,
+            has_case_insensitive_names,
         };
 
         let (file, inventory, dump) = match source {
-            Source::Dump(file, _) => {
-                let (inventory, dump) = self.read(&file, &read_options).await?;
-                (absolute(&file)?, inventory, dump)
+            RestoreSource::Dump(file, _) => {
+                let (inventory, dump) = self.scan_dump(&file, &read_options).await?;
+                (absolute_path_string(&file)?, inventory, dump)
             }
-            Source::Forecast(backup) => (
+            RestoreSource::DescriptionOnly(backup) => (
                 String::new(),
                 Arc::new(forecast_inventory(&backup, &selection)),
-                backup.dump,
+                backup.file,
             ),
         };
+
         let names: Vec<&str> = inventory
             .databases
             .keys()
-            .chain(&selection.into)
+            .chain(&selection.target_database)
             .map(String::as_str)
             .collect();
-        let survey = survey(&site.api, seen, server, &names)
+        let survey = survey_cluster(&site.api, snapshot, server, &names)
             .await
             .map_err(|denied| {
                 let why = Why::from(denied);
                 Failure::new(
-                    Kind::Unobserved,
+                    FailureKind::Unobserved,
                     format!(
                         "the databases of {} cannot be listed: {why}",
-                        seen.pod_name(server)
+                        snapshot.pod_name(server)
                     ),
                 )
             })?;
 
-        let id: String = site.process.session().chars().take(ID_LENGTH).collect();
-        let scope = Scope::new(&id, &selection, &inventory, &survey).map_err(|error| {
+        let id: String = site
+            .process
+            .session()
+            .chars()
+            .take(RESTORE_ID_LENGTH)
+            .collect();
+        let scope = RestoreScope::new(&id, &selection, &inventory, &survey).map_err(|error| {
             Failure::new(
-                Kind::Usage,
+                FailureKind::Usage,
                 format!("{} cannot be restored: {error}", self.args.from),
             )
         })?;
-        Ok(Situation {
+        Ok(RestoreSituation {
             file,
             dump,
             read_options,
@@ -350,23 +390,24 @@ impl Preparation<'_> {
         })
     }
 
-    async fn read(
+    async fn scan_dump(
         &self,
         file: &Path,
-        options: &ReadOptions,
-    ) -> Result<(Arc<Inventory>, Dump), Failure> {
-        let unusable = |reason: String| {
+        options: &DumpReadOptions,
+    ) -> Result<(Arc<DumpInventory>, BackupFileInfo), Failure> {
+        let cannot_restore = |reason: String| {
             Failure::new(
-                Kind::Other,
+                FailureKind::Other,
                 format!("{} cannot be restored: {reason}", self.args.from),
             )
-            .and("nothing was changed")
+            .with_detail("nothing was changed")
         };
-        let (inventory, dump) = scan(file, options)
+
+        let (inventory, dump) = scan_dump(file, options)
             .await
-            .map_err(|error| unusable(error.to_string()))?;
-        match &inventory.loads_file {
-            Some(at) => Err(unusable(format!(
+            .map_err(|error| cannot_restore(error.to_string()))?;
+        match &inventory.first_load_data {
+            Some(at) => Err(cannot_restore(format!(
                 "LOAD DATA in {at} reads a file that the server does not have"
             ))),
             None => Ok((inventory, dump)),

@@ -1,134 +1,158 @@
-//! `restore`, from its arguments to the operation: one that loads a dump in a local file, or one that replaces the data directories.
+//! Turns the arguments of `restore` into an operation that either loads a dump from a local file or
+//! replaces the data directories.
 
 mod logical;
 
 use std::path::Path;
 
-use crate::cli::Request;
-use crate::cli::backup::Beside;
-use crate::cli::operation::Restore;
+use crate::cli::CommandLine;
+use crate::cli::backup::HelperPodArgs;
+use crate::cli::operation::RestoreArgs;
 use crate::cli::operation::RestoreMethod;
 use crate::cli::write::DryRun;
-use crate::commands::backup::{Near, Site, restore_by_operator};
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::replace::ReplaceRequest;
-use crate::decide::operation::replace::files::RestorePoint;
-use crate::decide::restore::scope::Selection;
-use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::Method;
-use crate::model::backup::place::Place;
+use crate::commands::backup::{AccessibleBackup, ClusterHandle, restore_by_operator};
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::restore::physical::PhysicalRestoreRequest;
+use crate::decide::operation::restore::physical::files::RestorePoint;
+use crate::decide::restore::scope::RestoreSelection;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::backup::BackupCreationMethod;
+use crate::model::backup::place::BackupLocation;
 use crate::output::Printer;
 use crate::process::{Process, run_async};
 
-use super::begin::whole;
+use super::begin::begin_for_cluster;
 
-/// `restore`.
-pub fn restore(
-    request: &Request,
-    args: &Restore,
+/// Runs `restore`.
+pub fn run_restore(
+    request: &CommandLine,
+    args: &RestoreArgs,
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
     if args.method == RestoreMethod::Operator {
         return restore_by_operator(request, args, process, printer);
     }
+
     if args.method == RestoreMethod::Physical {
-        return match run_async(false, physical(request, args, process, printer)) {
+        return match run_async(
+            false,
+            prepare_physical_restore(request, args, process, printer),
+        ) {
             // A copy from a bucket is deleted after the operation.
-            Ok((asked, _near)) => whole(
-                &Intent::Replace(Box::new(asked)),
+            Ok((restore_request, _local_copy)) => begin_for_cluster(
+                &Intent::PhysicalRestore(Box::new(restore_request)),
                 request,
                 &args.whole,
                 process,
                 printer,
             ),
-            Err(failure) => printer.fail(&failure),
+            Err(failure) => printer.print_failure(&failure),
         };
     }
-    logical::restore(request, args, process, printer)
+
+    logical::run_logical_restore(request, args, process, printer)
 }
 
-async fn physical(
-    request: &Request,
-    args: &Restore,
+async fn prepare_physical_restore(
+    request: &CommandLine,
+    args: &RestoreArgs,
     process: &Process,
     printer: &mut Printer,
-) -> Result<(ReplaceRequest, Option<Near>), Failure> {
+) -> Result<(PhysicalRestoreRequest, Option<AccessibleBackup>), Failure> {
     if args.save_to.is_some() {
-        return Err(
-            Failure::new(Kind::Usage, "--method physical keeps the old data on PVCs")
-                .hint("leave out --save-to"),
-        );
+        return Err(Failure::new(
+            FailureKind::Usage,
+            "--method physical keeps the old data on PVCs",
+        )
+        .hint("leave out --save-to"));
     }
-    if args.selection() != Selection::default() || args.reads_stdin() {
+    if args.selection() != RestoreSelection::default() || args.reads_stdin() {
         let failure = Failure::new(
-            Kind::Usage,
+            FailureKind::Usage,
             "--method physical replaces all databases and accounts by those of a stored backup",
         );
         return Err(failure
             .hint("leave it out for -D, --table, --into, --replace, --accounts and --from -"));
     }
-    let site = Site::find(request, args.whole.target.as_ref(), None, process).await?;
-    let backup = site.described(&args.from).await?.without_databases();
-    if backup.method == Method::Logical {
-        return Err(
-            Failure::new(Kind::Usage, format!("{} is a dump in SQL", args.from))
-                .hint("leave out --method physical"),
-        );
+
+    let site = ClusterHandle::find(request, args.whole.target.as_ref(), None, process).await?;
+    let backup = site.describe_backup(&args.from).await?.without_databases();
+    if backup.method == BackupCreationMethod::Logical {
+        return Err(Failure::new(
+            FailureKind::Usage,
+            format!("{} is a dump in SQL", args.from),
+        )
+        .hint("leave out --method physical"));
     }
-    check_window(&site, request, args, printer).await?;
-    let near = if args.whole.write.dry_run == DryRun::None {
-        Some(Near::get(&args.from, &site.storages(&Beside::default()), printer).await?)
+    ensure_binlogs_cover_time(&site, request, args, printer).await?;
+
+    let local_copy = if args.whole.write.dry_run == DryRun::None {
+        Some(
+            AccessibleBackup::prepare(
+                &args.from,
+                &site.storage_opener(&HelperPodArgs::default()),
+                printer,
+            )
+            .await?,
+        )
     } else {
         None
     };
-    if let (Some(near), Some(_)) = (&near, args.to_time) {
-        near.fetch_logs(&site.storages(&Beside::default())).await?;
+    if let (Some(local_copy), Some(_)) = (&local_copy, args.to_time) {
+        local_copy
+            .download_stored_logs(&site.storage_opener(&HelperPodArgs::default()))
+            .await?;
     }
-    let place = match near.as_ref().map_or(&args.from, |near| &near.place) {
-        Place::Local(file) => absolute(file)?,
+
+    let location = match local_copy
+        .as_ref()
+        .map_or(&args.from, |local_copy| &local_copy.readable_place)
+    {
+        BackupLocation::Local(file) => absolute_path_string(file)?,
         place => place.to_string(),
     };
     let state_uuid = process
         .session()
         .parse()
-        .map_err(|problem| Failure::new(Kind::Other, format!("no state UUID: {problem}")))?;
+        .map_err(|problem| Failure::new(FailureKind::Other, format!("no state UUID: {problem}")))?;
+
     Ok((
-        ReplaceRequest {
+        PhysicalRestoreRequest {
             point: RestorePoint {
-                place,
+                location,
                 backup,
                 until: args.to_time,
             },
-            from: args.from.to_string(),
+            backup_argument: args.from.to_string(),
             members: args.replicas,
             state_uuid,
         },
-        near,
+        local_copy,
     ))
 }
 
-/// Another command may resume the operation in another folder.
-fn absolute(path: &Path) -> Result<String, Failure> {
+/// Makes a path absolute, because the operation may be resumed from another working directory.
+fn absolute_path_string(path: &Path) -> Result<String, Failure> {
     let path = std::path::absolute(path)
-        .map_err(|problem| Failure::new(Kind::Other, problem.to_string()))?;
+        .map_err(|problem| Failure::new(FailureKind::Other, problem.to_string()))?;
     path.to_str().map(str::to_owned).ok_or_else(|| {
         Failure::new(
-            Kind::Usage,
+            FailureKind::Usage,
             format!("{} is not valid UTF-8", path.display()),
         )
     })
 }
 
 /// Fails if the binary logs do not reach from the backup to the time that the user has named.
-async fn check_window(
-    site: &Site<'_>,
-    request: &Request,
-    args: &Restore,
+async fn ensure_binlogs_cover_time(
+    site: &ClusterHandle<'_>,
+    request: &CommandLine,
+    args: &RestoreArgs,
     printer: &mut Printer,
 ) -> Result<(), Failure> {
     if let Some(until) = args.to_time {
-        let beside = Beside::default();
+        let beside = HelperPodArgs::default();
         Box::pin(site.changes_until(&args.from, until, &beside, request.pod_timeout, printer))
             .await?;
     }

@@ -1,42 +1,42 @@
 //! Follows the transactions after a backup through binary logs, and proves that none is missing.
 //!
-//! A log is entered only at a GTID that the history has reached: its GTID list names it, or it
-//! contains that transaction. From there on, the order of the log counts.
+//! A log is entered only at a GTID that the history has reached: either its GTID list names it, or
+//! it contains that transaction. From there on, the order of the log decides.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::model::changes::Change;
+use crate::model::changes::LoggedTransaction;
 use crate::model::gtid::{Gtid, GtidList};
 use crate::model::log_summary::{LogSummary, StoredLogName};
 
-use super::Base;
+use super::ReplayBase;
 
-const SECOND: SignedDuration = SignedDuration::from_secs(1);
+const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 
-/// A file that may continue the history.
+/// A binary log file that may continue the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Candidate {
+pub struct BinlogCandidate {
     pub name: StoredLogName,
-    /// It comes from the running cluster.
+    /// Whether the log comes from the running cluster, and not from the stored copies.
     pub is_live: bool,
     pub summary: LogSummary,
 }
 
-impl Candidate {
-    /// The same for all files of one server's log.
-    const fn series(&self) -> (bool, u32) {
+impl BinlogCandidate {
+    /// Returns a key that is equal for all files of one server's log.
+    const fn series_key(&self) -> (bool, u32) {
         (self.is_live, self.name.server_id)
     }
 }
 
 /// Why a log does not continue the history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Mismatch {
-    #[error("belongs to another cluster: there, {} is from {}", .0.gtid, .0.at)]
-    OtherCluster(Change),
+pub enum BinlogMismatch {
+    #[error("belongs to another cluster: there, {} is from {}", .0.gtid, .0.time)]
+    OtherCluster(LoggedTransaction),
     #[error("does not contain {reached}, and continues with {found}")]
     Diverged { reached: Gtid, found: Gtid },
     #[error("does not contain {0}")]
@@ -45,66 +45,66 @@ pub enum Mismatch {
     Gap(GtidList),
 }
 
-/// Why no log can help.
+/// Why no binary log can continue a backup to the requested time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnusableBase {
-    #[error("the backup already contains {}, from {}: choose a later time, or an older backup", .0.gtid, .0.at)]
-    TooNew(Change),
+pub enum UnusableBackupError {
+    #[error("the backup already contains {}, from {}: choose a later time, or an older backup", .0.gtid, .0.time)]
+    TooNew(LoggedTransaction),
     #[error(
         "the GTID position of the backup is older than its data: {} follows it, and is from {}. A dump of a replica \
          without log_slave_updates has such a position",
-        .0.gtid, .0.at
+        .0.gtid, .0.time
     )]
-    StalePosition(Change),
+    StalePosition(LoggedTransaction),
 }
 
 /// How far the transactions after a backup are known.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct History {
+pub struct TransactionHistory {
     pub position: GtidList,
-    /// The last transaction that is applied. `None`: there is none after the backup.
-    pub last: Option<Change>,
-    /// The first transaction after the requested time. `None`: none was found.
-    pub next: Option<Change>,
+    /// The last transaction that is applied, or `None` if there is none after the backup.
+    pub last_applied: Option<LoggedTransaction>,
+    /// The first transaction after the requested time, or `None` if none was found.
+    pub first_excluded: Option<LoggedTransaction>,
     /// Everything up to `position` was committed by this time.
     committed_by: Timestamp,
-    /// The latest time of a transaction that is applied.
-    newest: Option<Timestamp>,
-    /// The server could not log a change at this time, so that the history ends there.
-    pub incident: Option<Timestamp>,
+    /// The latest time of any applied transaction.
+    newest_commit_at: Option<Timestamp>,
+    /// When the server failed to log a change. The history ends there.
+    pub incident_at: Option<Timestamp>,
     until: Option<Timestamp>,
-    nothing_before: Option<Timestamp>,
+    earliest_next_commit: Option<Timestamp>,
 }
 
-impl History {
-    /// `until`: the last second that is applied; `None`: all.
+impl TransactionHistory {
+    /// Starts a history at `base`. `until` is the last second to apply; `None` applies everything.
     #[must_use]
-    pub fn new(base: &Base, until: Option<Timestamp>) -> Self {
+    pub fn new(base: &ReplayBase, until: Option<Timestamp>) -> Self {
         Self {
             position: base.position.clone(),
-            last: None,
-            next: None,
+            last_applied: None,
+            first_excluded: None,
             committed_by: base.committed_by,
-            newest: None,
-            incident: None,
+            newest_commit_at: None,
+            incident_at: None,
             until,
-            nothing_before: base.nothing_before,
+            earliest_next_commit: base.earliest_next_commit,
         }
     }
 
-    /// The base for logs that continue this history.
+    /// Returns the base from which further logs must continue this history.
     #[must_use]
-    pub fn end(&self) -> Base {
-        Base {
+    pub fn end_base(&self) -> ReplayBase {
+        ReplayBase {
             position: self.position.clone(),
             committed_by: self.committed_by,
-            nothing_before: None,
+            earliest_next_commit: None,
         }
     }
 
     #[must_use]
     pub const fn has_ended(&self) -> bool {
-        self.next.is_some() || self.incident.is_some()
+        self.first_excluded.is_some() || self.incident_at.is_some()
     }
 
     /// Whether no transaction can be missing between the history and the beginning of this log.
@@ -119,7 +119,7 @@ impl History {
         // The log of a rebuilt server does not record where it begins.
         let unlisted = || {
             let unlisted = log
-                .first
+                .first_sequences
                 .iter()
                 .filter(|(domain, _)| !log.start.0.contains_key(domain));
             unlisted.filter_map(|(domain, first)| Some((reached(domain)?, *first)))
@@ -129,145 +129,168 @@ impl History {
     }
 }
 
-/// What becomes of a transaction.
+/// What to do with a transaction of a binary log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Treatment {
+pub enum TransactionTreatment {
     Apply,
     Skip,
-    /// Neither this one nor the rest of the file is applied.
-    Leave,
+    /// Neither this transaction nor the rest of the file is applied.
+    StopReading,
     /// Nothing of this file is applied.
-    Reject(Mismatch),
+    Reject(BinlogMismatch),
 }
 
-/// The reading of one log.
+/// The state while one binary log is read.
 #[derive(Debug)]
-pub struct Pass {
-    index: usize,
-    history: History,
-    created: Timestamp,
-    /// The complete transactions that were not read yet.
-    remaining: u64,
-    /// The domains in which the log has reached the position.
-    joined: BTreeSet<u32>,
-    /// The log is known to have a GTID of the position.
+pub struct BinlogPass {
+    candidate_index: usize,
+    history: TransactionHistory,
+    log_created_at: Timestamp,
+    /// How many complete transactions were not read yet.
+    unread_transactions: u64,
+    /// The GTID domains in which the log has reached the position of the history.
+    joined_domains: BTreeSet<u32>,
+    /// Whether the log is known to contain a GTID of the history's position.
     is_connected: bool,
     /// Logs that take over as soon as they can be entered.
-    preferred: Vec<LogSummary>,
-    is_handed_over: bool,
+    preferred_logs: Vec<LogSummary>,
+    has_yielded_to_preferred: bool,
 }
 
-impl Pass {
-    /// Which candidate is read.
+impl BinlogPass {
+    /// Returns the index of the candidate that is being read.
     #[must_use]
-    pub const fn index(&self) -> usize {
-        self.index
+    pub const fn candidate_index(&self) -> usize {
+        self.candidate_index
     }
 
-    /// Decides about the next transaction of the log.
+    /// Decides what to do with the next transaction of the log.
     ///
     /// # Errors
-    /// The transaction shows that this backup cannot be continued to the requested time.
-    pub fn treat(&mut self, change: &Change) -> Result<Treatment, UnusableBase> {
-        if self.remaining == 0 || self.is_connected && self.history.has_ended() {
-            return Ok(Treatment::Leave);
+    /// If the transaction shows that this backup cannot be continued to the requested time.
+    pub fn decide_treatment(
+        &mut self,
+        change: &LoggedTransaction,
+    ) -> Result<TransactionTreatment, UnusableBackupError> {
+        if self.unread_transactions == 0 || self.is_connected && self.history.has_ended() {
+            return Ok(TransactionTreatment::StopReading);
         }
-        if self.is_connected && self.preferred.iter().any(|log| self.history.can_enter(log)) {
-            self.is_handed_over = true;
-            return Ok(Treatment::Leave);
+        if self.is_connected
+            && self
+                .preferred_logs
+                .iter()
+                .any(|log| self.history.can_enter(log))
+        {
+            self.has_yielded_to_preferred = true;
+            return Ok(TransactionTreatment::StopReading);
         }
-        self.remaining -= 1;
+        self.unread_transactions -= 1;
 
         let gtid = change.gtid;
-        if !self.joined.contains(&gtid.domain) {
+        if !self.joined_domains.contains(&gtid.domain) {
             match self.history.position.0.get(&gtid.domain).copied() {
                 Some(reached) if gtid.sequence < reached.sequence || gtid == reached => {
-                    return self.pass_over(change, gtid == reached);
+                    return self.skip_known_transaction(change, gtid == reached);
                 }
-                // The log has no earlier transaction of this domain, if it is that of a rebuilt server.
+                // The log of a rebuilt server has no earlier transaction of this domain.
                 Some(reached) if !self.is_connected || gtid.sequence != reached.sequence + 1 => {
-                    return Ok(Treatment::Reject(Mismatch::Diverged {
+                    return Ok(TransactionTreatment::Reject(BinlogMismatch::Diverged {
                         reached,
                         found: gtid,
                     }));
                 }
-                _ => drop(self.joined.insert(gtid.domain)),
+                _ => drop(self.joined_domains.insert(gtid.domain)),
             }
         }
-        self.extend(change)
+
+        self.extend_history(change)
     }
 
-    /// A transaction that the history has already.
-    fn pass_over(&mut self, change: &Change, is_last: bool) -> Result<Treatment, UnusableBase> {
+    /// Skips a transaction that the history already contains, after checking that it is from the
+    /// same cluster.
+    fn skip_known_transaction(
+        &mut self,
+        change: &LoggedTransaction,
+        is_last: bool,
+    ) -> Result<TransactionTreatment, UnusableBackupError> {
         let history = &self.history;
         // A cluster that was created again has the same GTIDs for later transactions.
-        if self.created.min(change.at) > history.committed_by {
-            return Ok(Treatment::Reject(Mismatch::OtherCluster(change.clone())));
+        if self.log_created_at.min(change.time) > history.committed_by {
+            return Ok(TransactionTreatment::Reject(BinlogMismatch::OtherCluster(
+                change.clone(),
+            )));
         }
         if is_last {
-            if history.last.is_none() && history.until.is_some_and(|until| change.at > until) {
-                return Err(UnusableBase::TooNew(change.clone()));
+            if history.last_applied.is_none()
+                && history.until.is_some_and(|until| change.time > until)
+            {
+                return Err(UnusableBackupError::TooNew(change.clone()));
             }
-            self.joined.insert(change.gtid.domain);
+            self.joined_domains.insert(change.gtid.domain);
             self.is_connected = true;
         }
-        Ok(Treatment::Skip)
+
+        Ok(TransactionTreatment::Skip)
     }
 
-    fn extend(&mut self, change: &Change) -> Result<Treatment, UnusableBase> {
+    fn extend_history(
+        &mut self,
+        change: &LoggedTransaction,
+    ) -> Result<TransactionTreatment, UnusableBackupError> {
         let history = &mut self.history;
         if history.has_ended() {
-            return Ok(Treatment::Skip);
+            return Ok(TransactionTreatment::Skip);
         }
-        if history.until.is_some_and(|until| change.at > until) {
-            history.next = Some(change.clone());
-            return Ok(Treatment::Skip);
+        if history.until.is_some_and(|until| change.time > until) {
+            history.first_excluded = Some(change.clone());
+            return Ok(TransactionTreatment::Skip);
         }
-        if history.last.is_none()
+        if history.last_applied.is_none()
             && history
-                .nothing_before
-                .is_some_and(|limit| change.at < limit)
+                .earliest_next_commit
+                .is_some_and(|limit| change.time < limit)
         {
-            return Err(UnusableBase::StalePosition(change.clone()));
+            return Err(UnusableBackupError::StalePosition(change.clone()));
         }
 
         history.position.0.insert(change.gtid.domain, change.gtid);
-        history.newest = history.newest.max(Some(change.at));
-        history.committed_by = history.committed_by.max(change.at);
-        history.last = Some(change.clone());
-        Ok(Treatment::Apply)
+        history.newest_commit_at = history.newest_commit_at.max(Some(change.time));
+        history.committed_by = history.committed_by.max(change.time);
+        history.last_applied = Some(change.clone());
+        Ok(TransactionTreatment::Apply)
     }
 
-    /// The log records that a change is missing here.
-    pub fn note_incident(&mut self, at: Timestamp) {
+    /// Records an incident event, by which the log says that a change is missing here.
+    pub fn record_incident(&mut self, at: Timestamp) {
         if self.is_connected && !self.history.has_ended() {
-            self.history.incident = Some(at);
+            self.history.incident_at = Some(at);
         }
     }
 }
 
 /// Chooses the logs that continue a history, one after the other.
 ///
-/// After a failover, the old primary may have transactions that the new one never got. So the log of
-/// the server that has written last takes over as early as possible.
+/// After a failover, the old primary may have transactions that the new one never received. So the
+/// log of the server that wrote last takes over as early as possible.
 #[derive(Debug)]
-pub struct Route<'a> {
-    candidates: &'a [Candidate],
-    /// Indexes of the candidates, the preferred ones first.
+pub struct BinlogChain<'a> {
+    candidates: &'a [BinlogCandidate],
+    /// The indexes of the unread candidates, the preferred ones first.
     unread: Vec<usize>,
-    /// Those that end where the history stood when they were read.
+    /// The indexes of the candidates that ended exactly at the history's position when they were
+    /// read.
     followed: BTreeSet<usize>,
-    rejected: Vec<(usize, Mismatch)>,
-    pub history: History,
+    rejected: Vec<(usize, BinlogMismatch)>,
+    pub history: TransactionHistory,
 }
 
-impl<'a> Route<'a> {
+impl<'a> BinlogChain<'a> {
     #[must_use]
-    pub fn new(candidates: &'a [Candidate], history: History) -> Self {
+    pub fn new(candidates: &'a [BinlogCandidate], history: TransactionHistory) -> Self {
         let mut unread: Vec<usize> = (0..candidates.len()).collect();
         unread.retain(|index| {
             let log = &candidates[*index].summary;
-            log.transactions > 0 || !log.start.is_empty()
+            log.transaction_count > 0 || !log.start.is_empty()
         });
         unread.sort_by_cached_key(|index| {
             let candidate = &candidates[*index];
@@ -276,6 +299,7 @@ impl<'a> Route<'a> {
                 candidate.name.number,
             )
         });
+
         Self {
             candidates,
             unread,
@@ -285,74 +309,84 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// The next log to read. `None`: the history is complete, or no log continues it.
+    /// Starts reading the next log. Returns `None` if the history is complete, or no log continues
+    /// it.
     #[must_use]
-    pub fn next_pass(&self) -> Option<Pass> {
+    pub fn next_pass(&self) -> Option<BinlogPass> {
         if self.history.has_ended() {
             return None;
         }
+
         let can_enter = |index: &usize| self.history.can_enter(&self.candidates[*index].summary);
         let rank = self.unread.iter().position(can_enter)?;
         let candidate = &self.candidates[self.unread[rank]];
 
-        let mut series = BTreeSet::from([candidate.series()]);
-        let before = self.unread[..rank]
+        let mut series = BTreeSet::from([candidate.series_key()]);
+        let higher_ranked = self.unread[..rank]
             .iter()
             .map(|index| &self.candidates[*index]);
-        let preferred = before.filter(|other| series.insert(other.series()));
+        let preferred_logs = higher_ranked.filter(|other| series.insert(other.series_key()));
 
         let log = &candidate.summary;
         let is_reached = |gtid: &&Gtid| self.history.position.0.get(&gtid.domain) == Some(*gtid);
-        let joined: BTreeSet<u32> = log
+        let joined_domains: BTreeSet<u32> = log
             .start
             .0
             .values()
             .filter(is_reached)
             .map(|gtid| gtid.domain)
             .collect();
-        Some(Pass {
-            index: self.unread[rank],
+
+        Some(BinlogPass {
+            candidate_index: self.unread[rank],
             history: self.history.clone(),
-            created: log.created,
-            remaining: log.transactions,
-            is_connected: !joined.is_empty(),
-            joined,
-            preferred: preferred.map(|other| other.summary.clone()).collect(),
-            is_handed_over: false,
+            log_created_at: log.created_at,
+            unread_transactions: log.transaction_count,
+            is_connected: !joined_domains.is_empty(),
+            joined_domains,
+            preferred_logs: preferred_logs.map(|other| other.summary.clone()).collect(),
+            has_yielded_to_preferred: false,
         })
     }
 
-    /// Ends a pass, which `rejection` may have cut short. Returns whether its transactions count.
-    pub fn finish(&mut self, pass: Pass, rejection: Option<Mismatch>) -> bool {
-        let candidate = &self.candidates[pass.index];
+    /// Ends a pass, which `rejection` may have cut short. Returns whether its transactions are
+    /// applied.
+    pub fn finish_pass(&mut self, pass: BinlogPass, rejection: Option<BinlogMismatch>) -> bool {
+        let candidate = &self.candidates[pass.candidate_index];
         let is_unconnected = !pass.is_connected && pass.history != self.history;
         let rejection = rejection.or_else(|| {
-            is_unconnected.then(|| Mismatch::Unconnected(self.history.position.clone()))
+            is_unconnected.then(|| BinlogMismatch::Unconnected(self.history.position.clone()))
         });
-        if !pass.is_handed_over {
-            self.unread.retain(|index| *index != pass.index);
+        if !pass.has_yielded_to_preferred {
+            self.unread.retain(|index| *index != pass.candidate_index);
         }
 
         let Some(mismatch) = rejection else {
             self.history = pass.history;
-            if pass.is_connected && candidate.summary.end.is_where(&self.history.position) {
-                self.followed.insert(pass.index);
+            if pass.is_connected
+                && candidate
+                    .summary
+                    .end
+                    .matches_in_own_domains(&self.history.position)
+            {
+                self.followed.insert(pass.candidate_index);
             }
             return true;
         };
-        // One of its later files might begin with the right GTID by chance.
+
+        // Drop the later files of this series too: one might begin with the right GTID by chance.
         self.unread.retain(|index| {
             let other = &self.candidates[*index];
-            other.series() != candidate.series()
-                || other.summary.created < candidate.summary.created
+            other.series_key() != candidate.series_key()
+                || other.summary.created_at < candidate.summary.created_at
         });
-        self.rejected.push((pass.index, mismatch));
+        self.rejected.push((pass.candidate_index, mismatch));
         false
     }
 
-    /// The last file of the server that has written last, among the stored or the live logs, if the
-    /// history includes all of it.
-    fn followed_tail(&self, is_live: bool) -> Option<&LogSummary> {
+    /// Returns the last file of the server that wrote last, among the stored or the live logs, if
+    /// the history includes all of it.
+    fn fully_applied_last_log(&self, is_live: bool) -> Option<&LogSummary> {
         let candidates = self.candidates.iter().enumerate();
         let (index, tail) = candidates
             .filter(|(_, candidate)| candidate.is_live == is_live)
@@ -362,74 +396,85 @@ impl<'a> Route<'a> {
                     candidate.name.number,
                 )
             })?;
-        (self.followed.contains(&index) && self.history.incident.is_none()).then_some(&tail.summary)
+
+        (self.followed.contains(&index) && self.history.incident_at.is_none())
+            .then_some(&tail.summary)
     }
 
     /// Whether the history includes everything that was read from the running cluster.
     #[must_use]
     pub fn has_all_live_logs(&self) -> bool {
-        self.followed_tail(true).is_some()
+        self.fully_applied_last_log(true).is_some()
     }
 
-    /// The last second of which all transactions are known. `copied`: when the last complete copy of
-    /// the stored logs began.
+    /// Returns the last second of which all transactions are known. `last_copied_at` is when the
+    /// last complete copy of the stored logs began.
     #[must_use]
-    pub fn last_second(&self, copied: Option<Timestamp>) -> Option<Timestamp> {
-        // If the last file is closed, the next one was begun after the copy, or is lost.
-        let stored = self
-            .followed_tail(false)
-            .and_then(|tail| match (copied, tail.closed) {
-                (Some(copied), Some(closed)) => Some(copied.min(closed)),
-                (copied, closed) => copied.or(closed),
-            });
-        let next = self.history.next.as_ref().map(|next| next.at);
+    pub fn last_covered_second(&self, last_copied_at: Option<Timestamp>) -> Option<Timestamp> {
+        // If the last file is closed, the next one was created after the copy, or is lost.
+        let stored = self.fully_applied_last_log(false).and_then(|tail| {
+            match (last_copied_at, tail.closed_at) {
+                (Some(last_copied_at), Some(closed)) => Some(last_copied_at.min(closed)),
+                (last_copied_at, closed) => last_copied_at.or(closed),
+            }
+        });
+
+        let next = self.history.first_excluded.as_ref().map(|next| next.time);
         stored
-            .max(self.history.newest)
+            .max(self.history.newest_commit_at)
             .max(next)?
-            .checked_sub(SECOND)
+            .checked_sub(ONE_SECOND)
             .ok()
     }
 
-    /// Why a log that should continue the history does not, as a sentence.
+    /// Returns a sentence about why a log that should continue the history does not.
     #[must_use]
-    pub fn obstacle(&self) -> Option<String> {
-        if let Some(at) = self.history.incident {
+    pub fn describe_obstacle(&self) -> Option<String> {
+        if let Some(at) = self.history.incident_at {
             return Some(format!("the server could not log a change at {at}"));
         }
-        let is_relevant =
-            |index: usize| self.followed_tail(self.candidates[index].is_live).is_none();
+
+        let is_relevant = |index: usize| {
+            self.fully_applied_last_log(self.candidates[index].is_live)
+                .is_none()
+        };
         let unreached = self
             .unread
             .iter()
-            .map(|index| (*index, Mismatch::Gap(self.history.position.clone())));
+            .map(|index| (*index, BinlogMismatch::Gap(self.history.position.clone())));
         let mut mismatches = self.rejected.iter().cloned().chain(unreached);
         let (index, mismatch) = mismatches.find(|(index, _)| is_relevant(*index))?;
 
-        let Candidate { name, is_live, .. } = &self.candidates[index];
+        let BinlogCandidate { name, is_live, .. } = &self.candidates[index];
         Some(if *is_live {
-            format!("{} of the cluster {mismatch}", name.log)
+            format!("{} of the cluster {mismatch}", name.log_name)
         } else {
-            format!("the stored log {} {mismatch}", name.file())
+            format!("the stored log {} {mismatch}", name.file_name())
         })
     }
 }
 
-/// Higher for the running cluster, and for the server that has written last.
+/// Returns a sort key that is higher for the running cluster, and for the server that wrote last.
 fn series_rank(
-    all: &[Candidate],
-    of: &Candidate,
+    candidates: &[BinlogCandidate],
+    ranked: &BinlogCandidate,
 ) -> (bool, Option<(Option<Timestamp>, u128)>, u32) {
-    let progress = |candidate: &Candidate| {
+    let progress = |candidate: &BinlogCandidate| {
         let sequences = candidate
             .summary
             .end
             .0
             .values()
             .map(|gtid| u128::from(gtid.sequence));
-        (candidate.summary.newest, sequences.sum())
+        (candidate.summary.last_transaction_at, sequences.sum())
     };
-    let series = all
+
+    let series = candidates
         .iter()
-        .filter(|candidate| candidate.series() == of.series());
-    (of.is_live, series.map(progress).max(), of.name.server_id)
+        .filter(|candidate| candidate.series_key() == ranked.series_key());
+    (
+        ranked.is_live,
+        series.map(progress).max(),
+        ranked.name.server_id,
+    )
 }

@@ -1,13 +1,14 @@
-//! The binary logs that continue a backup: those stored beside it, and those of the running cluster.
+//! The binary logs that continue a backup: those stored beside it, and those of the running
+//! cluster.
 
 pub mod history;
 pub mod scope;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::failure::{Failure, Kind};
-use crate::model::backup::{Backup, Method, Origin};
-use crate::model::binary_log::LogStart;
+use crate::failure::{Failure, FailureKind};
+use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupOrigin};
+use crate::model::binary_log::BinlogStart;
 use crate::model::gtid::{Gtid, GtidList};
 use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs, StoredLogName};
 use crate::model::names::Ordinal;
@@ -16,31 +17,33 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
 /// A dump takes its snapshot within this time after it began.
-const SNAPSHOT_DELAY: SignedDuration = SignedDuration::from_secs(60);
+const MAX_SNAPSHOT_DELAY: SignedDuration = SignedDuration::from_secs(60);
 
-/// Where binary logs have to continue.
+/// The point from which binary logs must continue: the position of a backup, or the end of its
+/// stored logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Base {
+pub struct ReplayBase {
     pub position: GtidList,
     /// Everything up to the position was committed by this time.
     pub committed_by: Timestamp,
-    /// The position is not certain, and is wrong if an earlier transaction follows it.
-    pub nothing_before: Option<Timestamp>,
+    /// Set if the position is uncertain: it is wrong if a transaction from before this time follows
+    /// it.
+    pub earliest_next_commit: Option<Timestamp>,
 }
 
 /// Why binary logs do not continue a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Discontinuity {
+pub enum BinlogDiscontinuity {
     #[error("{0} is in the future: the changes until then are not known")]
-    Future(Timestamp),
+    TimeInFuture(Timestamp),
     #[error(
         "the backup shows the databases as of {as_of}, which is after {until}: choose an older backup"
     )]
-    BeforeBackup { as_of: Timestamp, until: Timestamp },
+    TimeBeforeBackup { as_of: Timestamp, until: Timestamp },
     #[error(
         "binary logs continue only backups of `backup create` and `backup schedule`, which record their position"
     )]
-    NotRecorded,
+    PositionNotRecorded,
     #[error(
         "the backup contains no GTID position: its server has no binary log or, for a dump, does not log what it \
          replicates (log_slave_updates)"
@@ -49,34 +52,34 @@ pub enum Discontinuity {
     #[error(
         "the changes since the backup are in the binary logs of {origin}, and not in those of {cluster}"
     )]
-    OtherName { origin: String, cluster: String },
+    OtherCluster { origin: String, cluster: String },
     #[error(
         "the changes since the backup would be in the binary logs of {0}, which does not respond, has none, or logs only \
          its own changes (log_slave_updates)"
     )]
-    NoSource(String),
+    NoSourceServer(String),
     #[error(
         "the binary log of {0} is in InnoDB (binlog_storage_engine), which cannot be read as files"
     )]
-    InInnoDb(String),
+    BinlogInInnoDb(String),
     #[error(
         "{pod} has not reached {position}, the position of the backup: the cluster was restored or created again"
     )]
-    NotReached { pod: String, position: GtidList },
+    PositionNotReached { pod: String, position: GtidList },
     #[error(
         "the binary log of {pod} {start}, and is required from {position} on: the changes in between are missing"
     )]
     Purged {
         pod: String,
-        start: LogStart,
+        start: BinlogStart,
         position: GtidList,
     },
     #[error(
-        "the binary log of {pod} was begun at {began}, after {position}: the cluster was restored or created again"
+        "the binary log of {pod} was begun at {created_at}, after {position}: the cluster was restored or created again"
     )]
-    BegunAgain {
+    BinlogReset {
         pod: String,
-        began: Timestamp,
+        created_at: Timestamp,
         position: GtidList,
     },
     #[error("{0} is a replica, and the primary does not respond or has no binary log")]
@@ -87,177 +90,194 @@ pub enum Discontinuity {
     NameReused { pod: String, log: String },
 }
 
-impl Discontinuity {
+impl BinlogDiscontinuity {
     /// Whether the cluster can never continue this backup again.
     #[must_use]
-    pub const fn is_final(&self) -> bool {
+    pub const fn is_permanent(&self) -> bool {
         matches!(
             self,
-            Self::NotReached { .. }
+            Self::PositionNotReached { .. }
                 | Self::Purged { .. }
-                | Self::BegunAgain { .. }
+                | Self::BinlogReset { .. }
                 | Self::NameReused { .. }
         )
     }
 }
 
-impl From<Discontinuity> for Failure {
-    fn from(error: Discontinuity) -> Self {
+impl From<BinlogDiscontinuity> for Failure {
+    fn from(error: BinlogDiscontinuity) -> Self {
         let kind = match error {
-            Discontinuity::Future(_) => Kind::Usage,
-            _ => Kind::Refused,
+            BinlogDiscontinuity::TimeInFuture(_) => FailureKind::Usage,
+            _ => FailureKind::Refused,
         };
         Self::new(kind, error.to_string())
     }
 }
 
-impl Base {
+impl ReplayBase {
+    /// Returns the point at which a backup was made.
+    ///
     /// # Errors
-    /// The position of the backup is not known.
-    pub fn of(backup: &Backup) -> Result<Self, Discontinuity> {
-        if backup.origin.is_none() || backup.method == Method::Offline {
-            return Err(Discontinuity::NotRecorded);
+    /// If the GTID position of the backup is unknown.
+    pub fn from_backup(backup: &BackupDescription) -> Result<Self, BinlogDiscontinuity> {
+        if backup.origin.is_none() || backup.method == BackupCreationMethod::Offline {
+            return Err(BinlogDiscontinuity::PositionNotRecorded);
         }
+
         let position = backup
             .gtid
             .as_deref()
             .and_then(|gtid| gtid.parse::<GtidList>().ok());
         let position = position
             .filter(|position| !position.is_empty())
-            .ok_or(Discontinuity::NoPosition)?;
-        if backup.method != Method::Logical {
+            .ok_or(BinlogDiscontinuity::NoPosition)?;
+
+        if backup.method != BackupCreationMethod::Logical {
             return Ok(Self {
                 position,
-                committed_by: backup.ended,
-                nothing_before: None,
+                committed_by: backup.ended_at,
+                earliest_next_commit: None,
             });
         }
 
-        // Earlier releases recorded the position of any binary log, also of an incomplete one.
+        // Earlier releases recorded the position of any binary log, even of an incomplete one.
         let is_certain = backup.contents.has_all_databases.is_some();
-        let latest_snapshot = backup.began.checked_add(SNAPSHOT_DELAY);
+        let latest_snapshot = backup.started_at.checked_add(MAX_SNAPSHOT_DELAY);
         Ok(Self {
             position,
-            committed_by: latest_snapshot.map_or(backup.ended, |latest| latest.min(backup.ended)),
-            nothing_before: backup
-                .began
-                .checked_sub(SNAPSHOT_DELAY)
+            committed_by: latest_snapshot
+                .map_or(backup.ended_at, |latest| latest.min(backup.ended_at)),
+            earliest_next_commit: backup
+                .started_at
+                .checked_sub(MAX_SNAPSHOT_DELAY)
                 .ok()
                 .filter(|_| !is_certain),
         })
     }
 
-    /// The same for a restore of the second `until`.
+    /// Returns the point at which a backup was made, for a restore up to the second `until`.
     ///
     /// # Errors
-    /// Also: that time is before the backup, or after `now`.
-    pub fn for_time(
-        backup: &Backup,
+    /// If the position of the backup is unknown, or `until` is before the backup or after `now`.
+    pub fn for_target_time(
+        backup: &BackupDescription,
         until: Timestamp,
         now: Timestamp,
-    ) -> Result<Self, Discontinuity> {
+    ) -> Result<Self, BinlogDiscontinuity> {
         if until > now {
-            return Err(Discontinuity::Future(until));
+            return Err(BinlogDiscontinuity::TimeInFuture(until));
         }
         if until < backup.as_of() {
-            return Err(Discontinuity::BeforeBackup {
+            return Err(BinlogDiscontinuity::TimeBeforeBackup {
                 as_of: backup.as_of(),
                 until,
             });
         }
-        Self::of(backup)
+
+        Self::from_backup(backup)
     }
 
-    /// The base after a stored log.
+    /// Returns the base that is reached after applying a stored log.
     #[must_use]
-    pub fn after(&self, log: &LogSummary) -> Self {
+    pub fn advanced_past(&self, log: &LogSummary) -> Self {
         Self {
-            position: self.position.furthest(&log.end),
+            position: self.position.max_per_domain(&log.end),
             committed_by: self.committed_by.max(log.last_activity()),
-            nothing_before: None,
+            earliest_next_commit: None,
         }
     }
 }
 
 /// The server whose binary logs contain the changes after a backup.
 #[derive(Clone, Debug)]
-pub struct LogSource<'a> {
+pub struct BinlogSource<'a> {
     pub ordinal: Ordinal,
     pub pod: String,
     server: &'a Server,
-    /// When its StatefulSet was created.
-    created: Option<Timestamp>,
-    base: Base,
+    /// When the server's StatefulSet was created.
+    cluster_created_at: Option<Timestamp>,
+    base: ReplayBase,
 }
 
-impl<'a> LogSource<'a> {
-    /// The primary; in a Galera cluster, whose members may have GTIDs of their own, the member that
-    /// was backed up.
+impl<'a> BinlogSource<'a> {
+    /// Chooses the server to read binary logs from: the primary or, in a Galera cluster, the member
+    /// that was backed up, because members may have GTIDs of their own.
     ///
     /// # Errors
-    /// No server can have the changes.
-    pub fn choose(seen: &'a Snapshot, backup: &Backup) -> Result<Self, Discontinuity> {
-        let base = Base::of(backup)?;
-        let target = &seen.target;
-        let is_own =
-            |origin: &&Origin| origin.namespace == target.namespace && origin.name == target.name;
-        let origin =
-            backup
-                .origin
-                .as_ref()
-                .filter(is_own)
-                .ok_or_else(|| Discontinuity::OtherName {
-                    origin: backup.cluster(),
-                    cluster: target.to_string(),
-                })?;
-
-        let logging = |ordinal: Ordinal| {
-            let server = seen.members.get(&ordinal)?.server.known().ok()?;
-            server.binlog.enabled.then_some((ordinal, server))
+    /// If no server can have the changes.
+    pub fn choose(
+        snapshot: &'a Snapshot,
+        backup: &BackupDescription,
+    ) -> Result<Self, BinlogDiscontinuity> {
+        let base = ReplayBase::from_backup(backup)?;
+        let target = &snapshot.target;
+        let is_this_cluster = |origin: &&BackupOrigin| {
+            origin.namespace == target.namespace && origin.name == target.name
         };
-        let topology = Topology::of(seen);
+        let origin = backup
+            .origin
+            .as_ref()
+            .filter(is_this_cluster)
+            .ok_or_else(|| BinlogDiscontinuity::OtherCluster {
+                origin: backup.describe_cluster(),
+                cluster: target.to_string(),
+            })?;
+
+        let server_with_binlog = |ordinal: Ordinal| {
+            let server = snapshot.members.get(&ordinal)?.server.known().ok()?;
+            server.binlog.is_enabled.then_some((ordinal, server))
+        };
+        let topology = Topology::from_snapshot(snapshot);
         let primary = match topology {
             Topology::Replication {
                 primary: Primary::Pod(primary),
-            } => logging(primary),
+            } => server_with_binlog(primary),
             _ => None,
         };
-        let backed_up = Ordinal::of_pod(&target.name, &origin.pod)
-            .and_then(logging)
-            .filter(|(_, server)| server.binlog.logs_replicated || topology == Topology::Single);
+        let backed_up = Ordinal::from_pod_name(&target.name, &origin.pod)
+            .and_then(server_with_binlog)
+            .filter(|(_, server)| {
+                server.binlog.logs_replica_updates || topology == Topology::Single
+            });
         let (ordinal, server) = primary
             .or(backed_up)
-            .ok_or_else(|| Discontinuity::NoSource(origin.pod.clone()))?;
+            .ok_or_else(|| BinlogDiscontinuity::NoSourceServer(origin.pod.clone()))?;
 
-        let pod = seen.pod_name(ordinal);
-        if server.binlog.in_innodb {
-            return Err(Discontinuity::InInnoDb(pod));
+        let pod = snapshot.pod_name(ordinal);
+        if server.binlog.is_in_innodb {
+            return Err(BinlogDiscontinuity::BinlogInInnoDb(pod));
         }
-        let after_backup = LogStart::after(base.position.0.values().copied());
-        if server.galera.is_none() && !after_backup.reaches(&server.gtid.current_pos) {
-            return Err(Discontinuity::NotReached {
+
+        let after_backup = BinlogStart::after_gtids(base.position.0.values().copied());
+        if server.galera.is_none() && !after_backup.has_all_after(&server.gtid.current_pos) {
+            return Err(BinlogDiscontinuity::PositionNotReached {
                 pod,
                 position: base.position,
             });
         }
+
         Ok(Self {
             ordinal,
             pod,
             server,
-            created: seen.objects.stateful_set.created,
+            cluster_created_at: snapshot.objects.stateful_set.created_at,
             base,
         })
     }
 
-    /// The same for a copy, which has to contain everything that was committed when it began.
+    /// Like [`Self::choose`], but requires a server that has everything committed so far, as a copy
+    /// of the logs does.
     ///
     /// # Errors
-    /// Also: only a replica has the logs.
-    pub fn choose_current(seen: &'a Snapshot, backup: &Backup) -> Result<Self, Discontinuity> {
-        let source = Self::choose(seen, backup)?;
-        match Topology::of(seen) {
+    /// Also if only a replica has the logs.
+    pub fn choose_up_to_date(
+        snapshot: &'a Snapshot,
+        backup: &BackupDescription,
+    ) -> Result<Self, BinlogDiscontinuity> {
+        let source = Self::choose(snapshot, backup)?;
+        match Topology::from_snapshot(snapshot) {
             Topology::Replication { primary } if primary != Primary::Pod(source.ordinal) => {
-                Err(Discontinuity::OnlyReplica(source.pod))
+                Err(BinlogDiscontinuity::OnlyReplica(source.pod))
             }
             _ => Ok(source),
         }
@@ -268,51 +288,54 @@ impl<'a> LogSource<'a> {
         self.server.galera.is_some()
     }
 
-    /// The files that continue `reached`, which is the backup or the end of its stored logs.
+    /// Returns the log files that continue `reached`, which is the backup or the end of its stored
+    /// logs.
     ///
     /// # Errors
-    /// Some were purged, or they are those of another history with the same GTIDs.
+    /// If some were purged, or they belong to another history with the same GTIDs.
     pub fn files_after<'l>(
         &self,
         logs: &'l ServerLogs,
-        reached: &Base,
-    ) -> Result<&'l [ServerLog], Discontinuity> {
-        let (pod, position) = (self.pod.clone(), reached.position.clone());
+        reached: &ReplayBase,
+    ) -> Result<&'l [ServerLog], BinlogDiscontinuity> {
+        let pod = self.pod.clone();
+        let position = reached.position.clone();
         let oldest = logs
             .files
             .first()
-            .ok_or_else(|| Discontinuity::NoSource(pod.clone()))?;
+            .ok_or_else(|| BinlogDiscontinuity::NoSourceServer(pod.clone()))?;
+
         let observed = self
             .server
             .binlog
             .start
             .as_ref()
             .and_then(|start| start.known().ok());
-        let mut starts = observed
-            .cloned()
+        let oldest_start = BinlogStart::after_gtids(oldest.start.0.values().copied());
+        let mut starts = [observed.cloned(), Some(oldest_start)]
             .into_iter()
-            .chain([LogStart::after(oldest.start.0.values().copied())]);
-        if let Some(start) = starts.find(|start| !start.reaches(&position)) {
-            return Err(Discontinuity::Purged {
+            .flatten();
+        if let Some(start) = starts.find(|start| !start.has_all_after(&position)) {
+            return Err(BinlogDiscontinuity::Purged {
                 pod,
                 start,
                 position,
             });
         }
 
-        // A log that was begun later cannot contain the last transaction. It can only follow it, on
-        // a server that was idle and has purged the earlier ones.
+        // A log that was created later cannot contain the last transaction. It can only follow it,
+        // on a server that was idle and has purged its earlier logs.
         let is_old = |created: Timestamp| created <= reached.committed_by;
-        let follows = oldest.start == position && self.created.is_some_and(is_old);
-        if !is_old(oldest.created) && !follows {
-            return Err(Discontinuity::BegunAgain {
+        let follows = oldest.start == position && self.cluster_created_at.is_some_and(is_old);
+        if !is_old(oldest.created_at) && !follows {
+            return Err(BinlogDiscontinuity::BinlogReset {
                 pod,
-                began: oldest.created,
+                created_at: oldest.created_at,
                 position,
             });
         }
 
-        // After a failover, the histories may have parted before `reached`.
+        // After a failover, the histories may have diverged before `reached`.
         let is_common = |gtid: &Gtid| {
             let in_backup = self.base.position.0.get(&gtid.domain);
             in_backup.is_some_and(|last| gtid.sequence <= last.sequence)
@@ -320,6 +343,7 @@ impl<'a> LogSource<'a> {
                     gtid.server == last.server && gtid.sequence <= last.sequence
                 })
         };
+
         let first = logs
             .files
             .iter()
@@ -327,21 +351,23 @@ impl<'a> LogSource<'a> {
         Ok(&logs.files[first.unwrap_or(0)..])
     }
 
-    /// The files that are not stored yet, or have grown since.
+    /// Returns the log files that are not stored yet, or have grown since they were copied.
     ///
     /// # Errors
-    /// They do not continue the stored ones.
+    /// If they do not continue the stored ones.
     pub fn files_to_copy<'l>(
         &self,
         logs: &'l ServerLogs,
-        stored: &StoredTails,
-    ) -> Result<Vec<&'l ServerLog>, Discontinuity> {
+        stored: &StoredBinlogIndex,
+    ) -> Result<Vec<&'l ServerLog>, BinlogDiscontinuity> {
         let reached = stored
-            .tails
+            .last_logs
             .iter()
-            .fold(self.base.clone(), |base, tail| base.after(&tail.summary));
+            .fold(self.base.clone(), |base, tail| {
+                base.advanced_past(&tail.summary)
+            });
         let own_tail = stored
-            .tails
+            .last_logs
             .iter()
             .find(|tail| tail.name.server_id == logs.server_id);
 
@@ -352,13 +378,13 @@ impl<'a> LogSource<'a> {
                 .zip(name)
                 .filter(|(tail, name)| name.number <= tail.name.number);
             let is_current = match stored_before {
-                Some((tail, _)) if file.created > tail.summary.created => {
-                    return Err(Discontinuity::NameReused {
+                Some((tail, _)) if file.created_at > tail.summary.created_at => {
+                    return Err(BinlogDiscontinuity::NameReused {
                         pod: self.pod.clone(),
                         log: file.name.clone(),
                     });
                 }
-                Some((tail, name)) if name == tail.name => file.size <= tail.size,
+                Some((tail, name)) if name == tail.name => file.size <= tail.uncompressed_size,
                 Some((_, name)) => stored.names.contains(&name),
                 None => false,
             };
@@ -366,62 +392,63 @@ impl<'a> LogSource<'a> {
                 wanted.push(file);
             }
         }
+
         Ok(wanted)
     }
 }
 
-/// What is stored beside a backup.
+/// The binary logs that are stored beside a backup, with details of the last one of each server.
 #[derive(Clone, Debug, Default)]
-pub struct StoredTails {
+pub struct StoredBinlogIndex {
     pub names: Vec<StoredLogName>,
     /// The last log of each server. The others were complete when they were copied.
-    pub tails: Vec<StoredTail>,
+    pub last_logs: Vec<LastStoredBinlog>,
 }
 
 #[derive(Clone, Debug)]
-pub struct StoredTail {
+pub struct LastStoredBinlog {
     pub name: StoredLogName,
     pub summary: LogSummary,
-    /// Uncompressed.
-    pub size: u64,
+    pub uncompressed_size: u64,
 }
 
-/// The times that can be restored from a backup.
+/// The range of times that can be restored from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Window {
+pub struct RestorableRange {
     pub from: Timestamp,
     /// The last second that the stored logs cover.
     pub stored_until: Option<Timestamp>,
     pub until: Timestamp,
-    /// Why it ends before the present.
-    pub limit: Option<String>,
+    /// Why the range ends before the present.
+    pub limit_reason: Option<String>,
 }
 
-impl Window {
-    /// A window of nothing but the backup.
+impl RestorableRange {
+    /// Returns a range that covers only the time of the backup itself.
     #[must_use]
-    pub fn closed(backup: &Backup, limit: String) -> Self {
+    pub fn backup_only(backup: &BackupDescription, limit_reason: String) -> Self {
         Self {
             from: backup.as_of(),
             stored_until: None,
             until: backup.as_of(),
-            limit: Some(limit),
+            limit_reason: Some(limit_reason),
         }
     }
 
-    /// The refusal of a time after its end.
+    /// Returns the refusal for a time `until` that is after the end of the range.
     #[must_use]
-    pub fn refuse(&self, until: Timestamp) -> Failure {
+    pub fn refusal_for(&self, until: Timestamp) -> Failure {
         let limit = self
-            .limit
+            .limit_reason
             .as_ref()
             .map_or_else(String::new, |limit| format!(": {limit}"));
+
         if self.until > self.from {
             let message = format!(
                 "the binary logs reach from {} to {}, and not to {until}{limit}",
                 self.from, self.until
             );
-            Failure::new(Kind::Refused, message).hint(format!(
+            Failure::new(FailureKind::Refused, message).hint(format!(
                 "--to-time {} restores the last second that they cover",
                 self.until
             ))
@@ -430,7 +457,7 @@ impl Window {
                 "no binary logs continue the backup of {} to {until}{limit}",
                 self.from
             );
-            Failure::new(Kind::Refused, message)
+            Failure::new(FailureKind::Refused, message)
                 .hint("choose a newer backup, or leave out --to-time")
         }
     }

@@ -5,151 +5,159 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use crate::model::backup::{Backup, Method};
+use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::log_event::{DamagedEvent, EventKind, LogEvent, LoggedStatement};
-use crate::model::sql::piece::{Piece, PieceKind, Quoting, pieces};
+use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
-/// The default database instead of one that the backup lacks: a statement that relies on it fails.
-const NO_DATABASE: &[u8] = b"information_schema";
+/// The default database that replaces one that the backup lacks, so that a statement that relies on
+/// it fails.
+const PLACEHOLDER_DATABASE: &[u8] = b"information_schema";
 /// The kind of a statement is recognised within this many bytes.
-const HEAD_LENGTH: usize = 4096;
+const STATEMENT_HEAD_BYTES: usize = 4096;
 
-/// The databases that a temporary server has.
+/// The databases that a backup, and therefore its temporary server, contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Scope {
+pub enum BackupScope {
     /// A copy of all files.
-    Server,
-    /// A dump of all databases. Those that are created later belong to it.
+    WholeServer,
+    /// A dump of all databases. Databases that are created later belong to it too.
     AllDatabases,
     Databases(Vec<String>),
 }
 
-impl Scope {
+impl BackupScope {
     #[must_use]
-    pub fn of(backup: &Backup) -> Self {
+    pub fn from_backup(backup: &BackupDescription) -> Self {
         let contents = &backup.contents;
         match (backup.method, contents.has_all_databases) {
-            (Method::Logical, Some(true)) => Self::AllDatabases,
-            (Method::Logical, _) => Self::Databases(
+            (BackupCreationMethod::Logical, Some(true)) => Self::AllDatabases,
+            (BackupCreationMethod::Logical, _) => Self::Databases(
                 contents
                     .databases
                     .iter()
                     .map(|database| database.name.clone())
                     .collect(),
             ),
-            _ => Self::Server,
+            _ => Self::WholeServer,
         }
     }
 
-    /// Whether it has all databases of users.
+    /// Whether the scope includes all user databases.
     #[must_use]
-    pub const fn is_complete(&self) -> bool {
+    pub const fn has_all_user_databases(&self) -> bool {
         !matches!(self, Self::Databases(_))
     }
 
     fn has_rows_of(&self, database: &[u8]) -> bool {
         match self {
-            Self::Server => true,
+            Self::WholeServer => true,
             Self::AllDatabases => database != b"mysql",
             Self::Databases(names) => names.iter().any(|name| name.as_bytes() == database),
         }
     }
 }
 
-/// Passes on the events of transactions, without those that the temporary server cannot apply.
+/// Filters the events of a binary log, and drops those that the temporary server cannot apply.
 #[derive(Clone, Debug)]
-pub struct EventFilter {
-    scope: Scope,
+pub struct BinlogEventFilter {
+    scope: BackupScope,
     /// How many statements were skipped because they name no database of the backup.
     pub skipped_statements: u64,
     /// Events that belong to the next statement.
-    context: Vec<u8>,
+    pending_context: Vec<u8>,
     skipped_tables: BTreeSet<[u8; 6]>,
-    /// The last rows event, as it is and as the end of its statement: later ones may be skipped.
-    held_rows: Option<(Vec<u8>, Vec<u8>)>,
+    /// The last rows event, unchanged and marked as the end of its statement. It is held back
+    /// because the later ones may be skipped.
+    pending_rows: Option<(Vec<u8>, Vec<u8>)>,
 }
 
-impl EventFilter {
+impl BinlogEventFilter {
     #[must_use]
-    pub const fn new(scope: Scope) -> Self {
+    pub const fn new(scope: BackupScope) -> Self {
         Self {
             scope,
             skipped_statements: 0,
-            context: Vec::new(),
+            pending_context: Vec::new(),
             skipped_tables: BTreeSet::new(),
-            held_rows: None,
+            pending_rows: None,
         }
     }
 
-    /// Appends what is applied for this event to `out`.
-    ///
-    /// # Errors
-    /// [`DamagedEvent`].
-    pub fn push(&mut self, event: &LogEvent, out: &mut Vec<u8>) -> Result<(), DamagedEvent> {
+    /// Appends to `out` the bytes to apply for this event, if any.
+    pub fn filter_event(
+        &mut self,
+        event: &LogEvent,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DamagedEvent> {
         match event.kind() {
-            EventKind::Remark
+            EventKind::Informational
             | EventKind::GtidList
             | EventKind::EndOfFile
             | EventKind::Incident => {}
-            _ if self.scope == Scope::Server => out.extend(event.bytes),
-            EventKind::StatementContext => self.context.extend(event.bytes),
-            EventKind::Statement => self.push_statement(event, out)?,
+            _ if self.scope == BackupScope::WholeServer => out.extend(event.bytes),
+            EventKind::StatementContext => self.pending_context.extend(event.bytes),
+            EventKind::Statement => self.filter_statement_event(event, out)?,
             EventKind::TableMap if self.scope.has_rows_of(event.table_database()?) => {
                 out.extend(event.bytes);
             }
             EventKind::TableMap => drop(self.skipped_tables.insert(event.table_id()?)),
-            EventKind::Rows => self.push_rows(event, out)?,
+            EventKind::Rows => self.filter_rows_event(event, out)?,
             _ => out.extend(event.bytes),
         }
         Ok(())
     }
 
-    fn push_rows(&mut self, event: &LogEvent, out: &mut Vec<u8>) -> Result<(), DamagedEvent> {
+    fn filter_rows_event(
+        &mut self,
+        event: &LogEvent,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DamagedEvent> {
         if self.skipped_tables.is_empty() {
             out.extend(event.bytes);
             return Ok(());
         }
+
         if !self.skipped_tables.contains(&event.table_id()?) {
-            let rows = (event.bytes.to_vec(), event.as_end_of_statement());
-            out.extend(
-                self.held_rows
-                    .replace(rows)
-                    .into_iter()
-                    .flat_map(|(unchanged, _)| unchanged),
-            );
+            let rows = (event.bytes.to_vec(), event.with_statement_end_flag());
+            if let Some((unchanged, _)) = self.pending_rows.replace(rows) {
+                out.extend(unchanged);
+            }
         }
+
         if event.ends_statement() {
-            out.extend(
-                self.held_rows
-                    .take()
-                    .into_iter()
-                    .flat_map(|(_, as_end)| as_end),
-            );
+            if let Some((_, as_end)) = self.pending_rows.take() {
+                out.extend(as_end);
+            }
             self.skipped_tables.clear();
         }
+
         Ok(())
     }
 
-    fn push_statement(&mut self, event: &LogEvent, out: &mut Vec<u8>) -> Result<(), DamagedEvent> {
-        let context = std::mem::take(&mut self.context);
+    fn filter_statement_event(
+        &mut self,
+        event: &LogEvent,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DamagedEvent> {
+        let pending_context = std::mem::take(&mut self.pending_context);
         let mut statement = event.statement()?;
-        let subject = subject_of(&statement.text);
+        let subject = classify_statement(&statement.text);
         let mut is_changed = false;
 
-        if let Scope::Databases(names) = &self.scope
+        if let BackupScope::Databases(names) = &self.scope
             && !self.scope.has_rows_of(statement.database)
         {
-            if subject == Subject::Data && !names_a_database(&statement.text, names) {
+            if subject == StatementSubject::Data && !mentions_database(&statement.text, names) {
                 self.skipped_statements += 1;
                 return Ok(());
             }
-            (statement.database, is_changed) = (NO_DATABASE, true);
+            (statement.database, is_changed) = (PLACEHOLDER_DATABASE, true);
         }
-        if subject == Subject::Accounts {
+        if subject == StatementSubject::Accounts {
             (statement.text, is_changed) = (Cow::Owned(ignoring_errors(&statement)), true);
         }
 
-        out.extend(context);
+        out.extend(pending_context);
         if is_changed {
             out.extend(event.with_statement(&statement));
         } else {
@@ -160,54 +168,58 @@ impl EventFilter {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Subject {
+enum StatementSubject {
     Accounts,
     Transaction,
     Data,
 }
 
-fn subject_of(text: &[u8]) -> Subject {
-    let head = String::from_utf8_lossy(&text[..text.len().min(HEAD_LENGTH)]);
-    let words = pieces(&head, Quoting::default()).filter(|piece| piece.kind == PieceKind::Word);
+fn classify_statement(text: &[u8]) -> StatementSubject {
+    let head = String::from_utf8_lossy(&text[..text.len().min(STATEMENT_HEAD_BYTES)]);
+    let words =
+        tokenize_sql(&head, Quoting::default()).filter(|piece| piece.kind == SqlTokenKind::Word);
     let words: Vec<String> = words
         .take(4)
         .map(|word| word.text.to_ascii_uppercase())
         .collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
+
     match words[..] {
         ["GRANT" | "REVOKE", ..]
         | ["CREATE" | "ALTER" | "DROP" | "RENAME", "USER" | "ROLE", ..]
         | ["CREATE", "OR", "REPLACE", "USER" | "ROLE"]
         | ["SET", "PASSWORD", ..]
-        | ["SET", "DEFAULT", "ROLE", ..] => Subject::Accounts,
+        | ["SET", "DEFAULT", "ROLE", ..] => StatementSubject::Accounts,
         [
             "BEGIN" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "XA" | "FLUSH",
             ..,
-        ] => Subject::Transaction,
-        _ => Subject::Data,
+        ] => StatementSubject::Transaction,
+        _ => StatementSubject::Data,
     }
 }
 
-/// Whether one of `names` stands before a dot, however quotes are read.
-fn names_a_database(text: &[u8], names: &[String]) -> bool {
+/// Whether one of `names` appears before a dot in `text`, under any quoting mode.
+fn mentions_database(text: &[u8], names: &[String]) -> bool {
     let text = String::from_utf8_lossy(text);
-    let is_name = |piece: &Piece| {
+    let is_name = |piece: &SqlToken| {
         let quotes = ['`', '"'];
         let word = piece.text.replace(quotes, "");
-        matches!(piece.kind, PieceKind::Word | PieceKind::Name)
+        matches!(piece.kind, SqlTokenKind::Word | SqlTokenKind::QuotedName)
             && names
                 .iter()
                 .any(|name| name.replace(quotes, "").eq_ignore_ascii_case(&word))
     };
+
     Quoting::ALL.into_iter().any(|quoting| {
-        let read = || pieces(&text, quoting).filter(Piece::counts);
-        read()
-            .zip(read().skip(1))
+        let tokenize = || tokenize_sql(&text, quoting).filter(SqlToken::is_significant);
+        tokenize()
+            .zip(tokenize().skip(1))
             .any(|(name, dot)| dot.is_symbol(".") && is_name(&name))
     })
 }
 
-/// The account or the table that it names may not be in the backup.
+/// Wraps an account statement so that it ignores errors: the account or table that it names may not
+/// be in the backup.
 fn ignoring_errors(statement: &LoggedStatement) -> Vec<u8> {
     let begin: &[u8] = b"BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;\n";
     [begin, &statement.text, b"\n; END"].concat()

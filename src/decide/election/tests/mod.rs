@@ -1,60 +1,64 @@
 //! The cases of the fault matrix, as tables.
 
+mod properties;
+
 use std::time::Duration;
 
 use super::*;
 use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::Fact;
-use crate::model::position::Position;
+use crate::model::position::GaleraPosition;
 use crate::model::recovered::RecoveredBy;
 use crate::model::testing::{
-    cut_off, files_of, fixture, healthy_galera, silence, split_brain, stateful_set, zero_uuid,
+    fixture, healthy_galera, make_unresponsive, member_files_mut, partitioned_galera,
+    split_brain_galera, test_stateful_set, zero_uuid_galera,
 };
 
-const HISTORY: &str = "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170";
-const OTHER: &str = "650ade90-e4f7-11f1-9ccc-d3c02d18f50e";
+const STATE_UUID: &str = "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170";
+const OTHER_STATE_UUID: &str = "650ade90-e4f7-11f1-9ccc-d3c02d18f50e";
 
-/// Three members without pods; grastate.dat of each as given, stopped cleanly.
-fn stopped(grastates: [&str; 3]) -> Snapshot {
-    let mut seen = healthy_galera();
+/// A cluster of three members without pods that were stopped cleanly, each with the given
+/// `grastate.dat`.
+fn stopped_cluster(grastates: [&str; 3]) -> Snapshot {
+    let mut snapshot = healthy_galera();
     for (ordinal, text) in (0..).zip(grastates) {
-        let disk = files_of(&mut seen, ordinal);
-        disk.process = ServerProcess::None;
+        let disk = member_files_mut(&mut snapshot, ordinal);
+        disk.process = ServerProcess::NotRunning;
         disk.gvwstate = StateFile::Absent;
-        disk.grastate = StateFile::read(
+        disk.grastate = StateFile::from_bytes(
             Some(text.as_bytes()),
             crate::model::grastate::Grastate::parse,
         );
-        let member = seen.members.get_mut(&Ordinal(ordinal)).unwrap();
+        let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
         member.pod = None;
         member.server = Fact::Unknown(Why::NotRunning(format!("there is no pod db-{ordinal}")));
     }
-    seen
+    snapshot
 }
 
-fn grastate(uuid: &str, seqno: i64, safe: u8) -> String {
+fn grastate_text(uuid: &str, seqno: i64, safe: u8) -> String {
     format!(
         "# GALERA saved state\nversion: 2.1\nuuid:    {uuid}\nseqno:   {seqno}\nsafe_to_bootstrap: {safe}\n"
     )
 }
 
-fn killed() -> Snapshot {
-    let text = grastate(HISTORY, -1, 0);
-    stopped([&text, &text, &text])
+fn killed_cluster() -> Snapshot {
+    let text = grastate_text(STATE_UUID, -1, 0);
+    stopped_cluster([&text, &text, &text])
 }
 
-fn recovered(positions: [Option<&str>; 3]) -> BTreeMap<Ordinal, Recovered> {
-    let told = |text: &str| Recovered {
-        by: RecoveredBy::Helper,
-        position: Fact::Known(Position::parse(text).unwrap()),
+fn recovered_positions(positions: [Option<&str>; 3]) -> BTreeMap<Ordinal, RecoveredPosition> {
+    let recovered_at = |text: &str| RecoveredPosition {
+        recovered_by: RecoveredBy::Helper,
+        position: Fact::Known(GaleraPosition::parse(text).unwrap()),
     };
     (0..)
         .zip(positions)
-        .filter_map(|(ordinal, text)| Some((Ordinal(ordinal), told(text?))))
+        .filter_map(|(ordinal, text)| Some((Ordinal(ordinal), recovered_at(text?))))
         .collect()
 }
 
-fn none() -> BTreeMap<Ordinal, Recovered> {
+fn no_recoveries() -> BTreeMap<Ordinal, RecoveredPosition> {
     BTreeMap::new()
 }
 
@@ -69,184 +73,229 @@ fn elected(ordinal: u32, tied: &[u32]) -> ElectionOutcome {
     }
 }
 
-fn unread(seen: &mut Snapshot, ordinal: u32) -> Why {
+fn make_files_unreadable(snapshot: &mut Snapshot, ordinal: u32) -> Why {
     let why = Why::NotRunning("container mariadb waits: CrashLoopBackOff".to_owned());
-    seen.members.get_mut(&Ordinal(ordinal)).unwrap().files = Fact::Unknown(why.clone());
+    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().files = Fact::Unknown(why.clone());
     why
 }
 
 #[test]
 fn a_clean_stop_in_order_elects_the_last_to_leave() {
-    let seen = stopped([
+    let snapshot = stopped_cluster([
         fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n1-grastate.dat"),
         fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n2-grastate.dat"),
         fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n3-grastate.dat"),
     ]);
-    let election = elect(&seen, &none());
+    let election = elect_bootstrap_node(&snapshot, &no_recoveries());
     assert_eq!(election.outcome, elected(0, &[]));
-    assert_eq!(election.operator, OperatorChoice::BySafe(Ordinal(0)));
+    assert_eq!(
+        election.operator_choice,
+        OperatorChoice::BySafeToBootstrap(Ordinal(0))
+    );
     let losses = &election.candidates[&Ordinal(2)].losses;
     assert_eq!(
         *losses,
         [CandidateLoss::WriteSets {
-            of: ordinals(&[0, 1]),
-            from: 57,
-            to: 58
+            members: ordinals(&[0, 1]),
+            first_seqno: 57,
+            last_seqno: 58
         }]
     );
 }
 
 #[test]
 fn a_clean_stop_at_the_same_moment_is_a_tie() {
-    let seen = stopped([
+    let snapshot = stopped_cluster([
         fixture!("galera-10.11/e20-simultaneous-sigterm-all3-n1-grastate.dat"),
         fixture!("galera-10.11/e20-simultaneous-sigterm-all3-n2-grastate.dat"),
         fixture!("galera-10.11/e20-simultaneous-sigterm-all3-n3-grastate.dat"),
     ]);
-    let election = elect(&seen, &none());
+    let election = elect_bootstrap_node(&snapshot, &no_recoveries());
     assert_eq!(election.outcome, elected(0, &[1, 2]));
-    // The operator takes the other end.
+    // Among equals, the operator takes the highest ordinal.
     assert!(
         matches!(
-            election.operator,
+            election.operator_choice,
             OperatorChoice::BySeqno {
                 ordinal: Ordinal(2),
                 ..
             }
         ),
         "{:?}",
-        election.operator
+        election.operator_choice
     );
 }
 
 #[test]
 fn after_a_crash_positions_must_be_recovered_and_then_the_furthest_is_elected() {
-    let seen = killed();
-    let election = elect(&seen, &none());
+    let snapshot = killed_cluster();
+    let election = elect_bootstrap_node(&snapshot, &no_recoveries());
     assert_eq!(
         election.outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::PositionUnknown(ordinals(&[
             0, 1, 2
         ]))])
     );
-    assert_eq!(election.to_recover(), ordinals(&[0, 1, 2]));
-    let at = |seqno: u64| format!("{HISTORY}:{seqno}");
-    let (low, high) = (at(2386), at(2392));
-    let some = recovered([Some(&low), None, Some(&low)]);
-    assert_eq!(elect(&seen, &some).to_recover(), ordinals(&[1]));
-    let all = elect(&seen, &recovered([Some(&low), Some(&high), Some(&low)]));
+    assert_eq!(election.members_needing_recovery(), ordinals(&[0, 1, 2]));
+
+    let position_at = |seqno: u64| format!("{STATE_UUID}:{seqno}");
+    let low = position_at(2386);
+    let high = position_at(2392);
+    let some = recovered_positions([Some(&low), None, Some(&low)]);
+    assert_eq!(
+        elect_bootstrap_node(&snapshot, &some).members_needing_recovery(),
+        ordinals(&[1])
+    );
+
+    let all = elect_bootstrap_node(
+        &snapshot,
+        &recovered_positions([Some(&low), Some(&high), Some(&low)]),
+    );
     assert_eq!(all.outcome, elected(1, &[]));
     assert_eq!(
         all.candidates[&Ordinal(0)].losses,
         [CandidateLoss::WriteSets {
-            of: ordinals(&[1]),
-            from: 2387,
-            to: 2392
+            members: ordinals(&[1]),
+            first_seqno: 2387,
+            last_seqno: 2392
         }]
     );
-    assert!(all.to_recover().is_empty());
+    assert!(all.members_needing_recovery().is_empty());
 }
 
 #[test]
-fn a_seqno_beside_a_view_file_is_a_trap() {
-    // V8: the provider of one was paused when all were killed.
-    let mut seen = stopped([
-        &grastate(HISTORY, -1, 0),
-        &grastate(HISTORY, 9, 0),
-        &grastate(HISTORY, -1, 0),
+fn a_saved_seqno_is_not_trusted_while_gvwstate_exists() {
+    // Experiment V8: the provider of one member was paused when all were killed.
+    let mut snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, -1, 0),
+        &grastate_text(STATE_UUID, 9, 0),
+        &grastate_text(STATE_UUID, -1, 0),
     ]);
     for ordinal in 0..3 {
-        files_of(&mut seen, ordinal).gvwstate = StateFile::Empty;
+        member_files_mut(&mut snapshot, ordinal).gvwstate = StateFile::Empty;
     }
     assert_eq!(
-        elect(&seen, &none()).outcome,
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::PositionUnknown(ordinals(&[
             0, 1, 2
         ]))])
     );
-    let (low, high) = (format!("{HISTORY}:9"), format!("{HISTORY}:13"));
+
+    let low = format!("{STATE_UUID}:9");
+    let high = format!("{STATE_UUID}:13");
     assert_eq!(
-        elect(&seen, &recovered([Some(&high), Some(&low), Some(&high)])).outcome,
+        elect_bootstrap_node(
+            &snapshot,
+            &recovered_positions([Some(&high), Some(&low), Some(&high)])
+        )
+        .outcome,
         elected(0, &[2])
     );
 }
 
 #[test]
-fn a_half_copy_is_never_elected_and_never_in_the_way() {
-    let full = format!("{HISTORY}:18");
+fn an_incomplete_copy_is_never_elected_and_never_blocks_an_election() {
+    let full = format!("{STATE_UUID}:18");
     for mark in 0..3 {
-        let mut seen = killed();
+        let mut snapshot = killed_cluster();
         match mark {
-            0 => files_of(&mut seen, 2).transfer_markers = vec!["sst_in_progress".to_owned()],
-            1 => files_of(&mut seen, 2).grastate = StateFile::Empty,
-            _ => files_of(&mut seen, 2).initialised = false,
+            0 => {
+                member_files_mut(&mut snapshot, 2).transfer_markers =
+                    vec!["sst_in_progress".to_owned()];
+            }
+            1 => member_files_mut(&mut snapshot, 2).grastate = StateFile::Empty,
+            _ => member_files_mut(&mut snapshot, 2).is_initialised = false,
         }
-        let election = elect(&seen, &recovered([Some(&full), Some(&full), None]));
+        let election = elect_bootstrap_node(
+            &snapshot,
+            &recovered_positions([Some(&full), Some(&full), None]),
+        );
         assert_eq!(election.outcome, elected(0, &[1]), "{mark}");
         assert_eq!(election.candidates[&Ordinal(2)].losses, []);
-        assert!(!elect(&seen, &none()).to_recover().contains(&Ordinal(2)));
+        assert!(
+            !elect_bootstrap_node(&snapshot, &no_recoveries())
+                .members_needing_recovery()
+                .contains(&Ordinal(2))
+        );
     }
 }
 
-/// An older journal may still call it a mark.
+/// An older journal may still list `wsrep_sst.pid` as a transfer marker.
 #[test]
-fn a_killed_donor_is_no_half_copy() {
-    let full = format!("{HISTORY}:18");
-    let mut seen = killed();
-    files_of(&mut seen, 0).transfer_markers = vec!["wsrep_sst.pid".to_owned()];
+fn a_killed_donor_is_not_an_incomplete_copy() {
+    let full = format!("{STATE_UUID}:18");
+    let mut snapshot = killed_cluster();
+    member_files_mut(&mut snapshot, 0).transfer_markers = vec!["wsrep_sst.pid".to_owned()];
     assert_eq!(
-        elect(&seen, &recovered([Some(&full), None, None])).candidates[&Ordinal(0)].trust,
-        Trust::Whole
+        elect_bootstrap_node(&snapshot, &recovered_positions([Some(&full), None, None])).candidates
+            [&Ordinal(0)]
+            .trust,
+        DirectoryTrust::Complete
     );
 }
 
 #[test]
-fn when_all_others_are_lost_the_half_copy_is_refused_with_the_best_position() {
-    let mut seen = killed();
-    files_of(&mut seen, 2).transfer_markers = vec![".sst".to_owned()];
-    let whys = [0, 1].map(|ordinal| (Ordinal(ordinal), unread(&mut seen, ordinal)));
-    let position = format!("{HISTORY}:18");
-    let election = elect(&seen, &recovered([None, None, Some(&position)]));
+fn an_incomplete_copy_is_not_elected_even_if_all_others_are_unreadable() {
+    let mut snapshot = killed_cluster();
+    member_files_mut(&mut snapshot, 2).transfer_markers = vec![".sst".to_owned()];
+    let whys = [0, 1].map(|ordinal| {
+        (
+            Ordinal(ordinal),
+            make_files_unreadable(&mut snapshot, ordinal),
+        )
+    });
+    let position = format!("{STATE_UUID}:18");
+    let election = elect_bootstrap_node(
+        &snapshot,
+        &recovered_positions([None, None, Some(&position)]),
+    );
     assert_eq!(
         election.outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::Unread(BTreeMap::from(whys))])
+        ElectionOutcome::Refused(vec![NoElectionReason::FilesUnread(BTreeMap::from(whys))])
     );
-    assert!(!election.all_read());
+    assert!(!election.are_all_files_read());
 }
 
 #[test]
-fn two_histories_are_never_chosen_between() {
-    let seen = stopped([
-        &grastate(HISTORY, 58, 1),
-        &grastate(HISTORY, 57, 0),
-        &grastate(OTHER, 90_000, 0),
+fn different_state_uuids_prevent_an_election() {
+    let snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 58, 1),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(OTHER_STATE_UUID, 90_000, 0),
     ]);
-    let election = elect(&seen, &none());
-    let held = [(HISTORY, ordinals(&[0, 1])), (OTHER, ordinals(&[2]))];
-    let held = held
+
+    let election = elect_bootstrap_node(&snapshot, &no_recoveries());
+    let by_uuid = [
+        (STATE_UUID, ordinals(&[0, 1])),
+        (OTHER_STATE_UUID, ordinals(&[2])),
+    ];
+    let by_uuid = by_uuid
         .into_iter()
-        .map(|(uuid, of)| (uuid.parse().unwrap(), of))
+        .map(|(uuid, members)| (uuid.parse().unwrap(), members))
         .collect();
     assert_eq!(
         election.outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::Histories(held)])
+        ElectionOutcome::Refused(vec![NoElectionReason::SeveralStateUuids(by_uuid)])
     );
-    let other = OTHER.parse().unwrap();
+
+    let other = OTHER_STATE_UUID.parse().unwrap();
     assert_eq!(
         election.candidates[&Ordinal(0)].losses,
-        [CandidateLoss::History {
+        [CandidateLoss::OtherStateUuid {
             uuid: other,
-            of: ordinals(&[2])
+            members: ordinals(&[2])
         }]
     );
-    // Without `safe_to_bootstrap: 1` in any file, the operator would choose the directory with the other state UUID.
-    let seen = stopped([
-        &grastate(HISTORY, 58, 0),
-        &grastate(HISTORY, 57, 0),
-        &grastate(OTHER, 90_000, 0),
+
+    // Without `safe_to_bootstrap: 1` in any file, the operator would choose the directory with the
+    // other state UUID.
+    let snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 58, 0),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(OTHER_STATE_UUID, 90_000, 0),
     ]);
     assert_eq!(
-        elect(&seen, &none()).operator,
+        elect_bootstrap_node(&snapshot, &no_recoveries()).operator_choice,
         OperatorChoice::BySeqno {
             ordinal: Ordinal(2),
             seqno: 90_000
@@ -255,79 +304,92 @@ fn two_histories_are_never_chosen_between() {
 }
 
 #[test]
-fn an_unread_member_and_unseen_volumes_forbid_a_choice() {
-    let mut seen = stopped([
-        &grastate(HISTORY, 58, 1),
-        &grastate(HISTORY, 57, 0),
-        &grastate(HISTORY, 56, 0),
+fn unreadable_files_or_unknown_volumes_prevent_an_election() {
+    let mut snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 58, 1),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(STATE_UUID, 56, 0),
     ]);
-    let why = unread(&mut seen, 1);
+    let why = make_files_unreadable(&mut snapshot, 1);
     assert_eq!(
-        elect(&seen, &none()).outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::Unread(BTreeMap::from([(
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
+        ElectionOutcome::Refused(vec![NoElectionReason::FilesUnread(BTreeMap::from([(
             Ordinal(1),
             why
         )]))])
     );
-    let mut seen = stopped([
-        &grastate(HISTORY, 58, 1),
-        &grastate(HISTORY, 57, 0),
-        &grastate(HISTORY, 56, 0),
+
+    let mut snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 58, 1),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(STATE_UUID, 56, 0),
     ]);
     let forbidden = Why::Forbidden("list persistentvolumeclaims".to_owned());
-    seen.objects.claims = Fact::Unknown(forbidden.clone());
+    snapshot.objects.claims = Fact::Unknown(forbidden.clone());
     assert_eq!(
-        elect(&seen, &none()).outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::VolumesUnseen(forbidden)])
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
+        ElectionOutcome::Refused(vec![NoElectionReason::VolumesUnknown(forbidden)])
     );
 }
 
 #[test]
-fn a_member_that_was_put_out_and_is_ahead_forbids_a_choice() {
+fn an_untrusted_member_that_is_ahead_prevents_an_election() {
     let zero = "00000000-0000-0000-0000-000000000000";
-    let seen = stopped([
-        &grastate(HISTORY, 58, 1),
-        &grastate(HISTORY, 57, 0),
-        &grastate(zero, -1, 0),
+    let snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 58, 1),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(zero, -1, 0),
     ]);
     assert_eq!(
-        elect(&seen, &none()).outcome,
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::PositionUnknown(ordinals(&[2]))])
     );
+
     for (seqno, outcome) in [
         (58, elected(0, &[])),
         (
             61,
-            ElectionOutcome::Refused(vec![NoElectionReason::DistrustedAhead {
+            ElectionOutcome::Refused(vec![NoElectionReason::UntrustedAhead {
                 ordinals: ordinals(&[2]),
                 best: Ordinal(0),
-                from: 59,
-                to: 61,
+                first_seqno: 59,
+                last_seqno: 61,
             }]),
         ),
     ] {
-        let position = format!("{HISTORY}:{seqno}");
+        let position = format!("{STATE_UUID}:{seqno}");
         assert_eq!(
-            elect(&seen, &recovered([None, None, Some(&position)])).outcome,
+            elect_bootstrap_node(
+                &snapshot,
+                &recovered_positions([None, None, Some(&position)])
+            )
+            .outcome,
             outcome,
             "{seqno}"
         );
     }
-    // It never had any position: nothing is lost with it.
+
+    // The member never had a position, so nothing is lost with it.
     let nothing = format!("{zero}:-1");
     assert_eq!(
-        elect(&seen, &recovered([None, None, Some(&nothing)])).outcome,
+        elect_bootstrap_node(
+            &snapshot,
+            &recovered_positions([None, None, Some(&nothing)])
+        )
+        .outcome,
         elected(0, &[])
     );
-    let mut all = stopped([
-        &grastate(zero, -1, 1),
-        &grastate(zero, -1, 0),
-        &grastate(zero, -1, 0),
+
+    let mut all = stopped_cluster([
+        &grastate_text(zero, -1, 1),
+        &grastate_text(zero, -1, 0),
+        &grastate_text(zero, -1, 0),
     ]);
     assert_eq!(
-        elect(&all, &none()).outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::NoneComplete])
+        elect_bootstrap_node(&all, &no_recoveries()).outcome,
+        ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory])
     );
+
     for member in all.members.values_mut() {
         let Fact::Known(disk) = &mut member.files else {
             panic!("files")
@@ -336,32 +398,40 @@ fn a_member_that_was_put_out_and_is_ahead_forbids_a_choice() {
     }
     // All were killed during DDL: their positions can be recovered.
     assert_eq!(
-        elect(&all, &none()).outcome,
+        elect_bootstrap_node(&all, &no_recoveries()).outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::PositionUnknown(ordinals(&[
             0, 1, 2
         ]))])
     );
-    let positions = [57, 58, 58].map(|seqno| format!("{HISTORY}:{seqno}"));
+    let positions = [57, 58, 58].map(|seqno| format!("{STATE_UUID}:{seqno}"));
     let found = positions.each_ref().map(|position| Some(position.as_str()));
-    assert_eq!(elect(&all, &recovered(found)).outcome, elected(1, &[2]));
+    assert_eq!(
+        elect_bootstrap_node(&all, &recovered_positions(found)).outcome,
+        elected(1, &[2])
+    );
+
     // Because of that flag, the operator would bootstrap a member without a position.
     assert_eq!(
-        elect(&all, &none()).operator,
-        OperatorChoice::BySafe(Ordinal(0))
+        elect_bootstrap_node(&all, &no_recoveries()).operator_choice,
+        OperatorChoice::BySafeToBootstrap(Ordinal(0))
     );
 }
 
 #[test]
-fn a_hint_is_checked_and_not_believed() {
-    let mut seen = stopped([
-        &grastate(HISTORY, 50, 1),
-        &grastate(HISTORY, 58, 0),
-        &grastate(HISTORY, 58, 1),
+fn safe_to_bootstrap_only_breaks_ties() {
+    let mut snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 50, 1),
+        &grastate_text(STATE_UUID, 58, 0),
+        &grastate_text(STATE_UUID, 58, 1),
     ]);
-    assert_eq!(elect(&seen, &none()).outcome, elected(2, &[1]));
-    // A missing file counts as safe for Galera, and as nothing here.
-    files_of(&mut seen, 0).grastate = StateFile::Absent;
-    let election = elect(&seen, &none());
+    assert_eq!(
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
+        elected(2, &[1])
+    );
+
+    // Galera takes a missing file as safe to bootstrap; the election does not.
+    member_files_mut(&mut snapshot, 0).grastate = StateFile::Absent;
+    let election = elect_bootstrap_node(&snapshot, &no_recoveries());
     assert!(election.candidates[&Ordinal(0)].safe_to_bootstrap);
     assert_eq!(
         election.outcome,
@@ -371,26 +441,29 @@ fn a_hint_is_checked_and_not_believed() {
 
 #[test]
 fn a_primary_component_needs_no_election() {
-    for (name, seen, primary) in [
+    for (name, snapshot, primary) in [
         ("healthy", healthy_galera(), vec![0, 1, 2]),
-        ("cut", cut_off(), vec![0, 1]),
-        ("split brain", split_brain(), vec![0, 1, 2]),
-        ("zero UUID", zero_uuid(), vec![0, 1, 2]),
+        ("cut", partitioned_galera(), vec![0, 1]),
+        ("split brain", split_brain_galera(), vec![0, 1, 2]),
+        ("zero UUID", zero_uuid_galera(), vec![0, 1, 2]),
     ] {
         assert_eq!(
-            elect(&seen, &none()).outcome,
+            elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
             ElectionOutcome::NotNeeded {
-                primary: ordinals(&primary)
+                primary_members: ordinals(&primary)
             },
             "{name}"
         );
     }
+
     // db-2 responds and is not Primary; the other two do not respond and may be.
-    let mut seen = cut_off();
+    let mut snapshot = partitioned_galera();
     for ordinal in [0, 1] {
-        silence(&mut seen, ordinal);
+        make_unresponsive(&mut snapshot, ordinal);
     }
-    let ElectionOutcome::Refused(reasons) = elect(&seen, &none()).outcome else {
+    let ElectionOutcome::Refused(reasons) =
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome
+    else {
         panic!("a choice")
     };
     let timed_out = Why::TimedOut(Duration::from_secs(3));
@@ -403,46 +476,54 @@ fn a_primary_component_needs_no_election() {
 
 #[test]
 fn the_position_of_a_running_server_is_read_by_sql() {
-    let mut seen = cut_off();
+    let mut snapshot = partitioned_galera();
     for ordinal in [0, 1] {
-        seen.members.remove(&Ordinal(ordinal));
+        snapshot.members.remove(&Ordinal(ordinal));
     }
-    let election = elect(&seen, &none());
+    let election = elect_bootstrap_node(&snapshot, &no_recoveries());
     assert_eq!(
-        election.candidates[&Ordinal(2)].at().map(|at| at.from),
+        election.candidates[&Ordinal(2)]
+            .known_position()
+            .map(|position| position.source),
         Some(PositionSource::Sql)
     );
     assert_eq!(election.outcome, elected(2, &[]));
 }
 
 #[test]
-fn a_directory_of_the_image_is_no_empty_volume() {
-    let mut seen = stopped([
-        &grastate(HISTORY, 58, 1),
-        &grastate(HISTORY, 57, 0),
-        &grastate(HISTORY, 56, 0),
+fn a_data_directory_on_no_volume_counts_as_unread() {
+    let mut snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 58, 1),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(STATE_UUID, 56, 0),
     ]);
-    let disk = files_of(&mut seen, 2);
-    (disk.initialised, disk.grastate) = (false, StateFile::Absent);
-    assert_eq!(elect(&seen, &none()).outcome, elected(0, &[]));
-    files_of(&mut seen, 2).datadir = "/var/lib/mysql-files".to_owned();
-    let ElectionOutcome::Refused(reasons) = elect(&seen, &none()).outcome else {
+    let disk = member_files_mut(&mut snapshot, 2);
+    (disk.is_initialised, disk.grastate) = (false, StateFile::Absent);
+    assert_eq!(
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
+        elected(0, &[])
+    );
+
+    member_files_mut(&mut snapshot, 2).datadir = "/var/lib/mysql-files".to_owned();
+    let ElectionOutcome::Refused(reasons) =
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome
+    else {
         panic!("a choice")
     };
     assert!(
-        matches!(&reasons[..], [NoElectionReason::Unread(whys)] if whys.contains_key(&Ordinal(2))),
+        matches!(&reasons[..], [NoElectionReason::FilesUnread(whys)] if whys.contains_key(&Ordinal(2))),
         "{reasons:?}"
     );
 }
 
 #[test]
-fn a_cluster_without_members_has_no_complete_one() {
-    let mut seen = killed();
-    seen.members.clear();
-    seen.objects.stateful_set = stateful_set(0);
+fn a_cluster_without_members_elects_none() {
+    let mut snapshot = killed_cluster();
+    snapshot.members.clear();
+    snapshot.objects.stateful_set = test_stateful_set(0);
     assert_eq!(
-        elect(&seen, &none()).outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::NoneComplete])
+        elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
+        ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory])
     );
-    assert!(!elect(&seen, &none()).all_read());
+    assert!(!elect_bootstrap_node(&snapshot, &no_recoveries()).are_all_files_read());
 }

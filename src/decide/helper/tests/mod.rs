@@ -1,4 +1,4 @@
-//! Helper pods as they would be created, and the rules that they keep.
+//! The manifests of helper pods, and the safety rules that they must follow.
 
 mod seeder;
 mod trial;
@@ -11,10 +11,10 @@ use super::*;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Node, NodeReady};
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{healthy_galera, operated_replication, stateful_set};
+use crate::model::testing::{healthy_galera, operator_managed_replication, test_stateful_set};
 
-/// A template with everything that a helper must leave out or change.
-fn template() -> Value {
+/// A pod template with everything that a helper must leave out or change.
+fn sample_pod_template() -> Value {
     json!({
         "metadata": {"labels": {"app": "db"}},
         "spec": {
@@ -49,23 +49,24 @@ fn template() -> Value {
     })
 }
 
-fn helper(kind: HelperKind, ordinal: u32, seen: &Snapshot) -> Helper {
-    let template = template();
-    let set = &seen.objects.stateful_set;
-    let pod = seen.members[&Ordinal(ordinal)].pod.as_ref();
-    Template {
+fn build_helper(kind: HelperKind, ordinal: u32, snapshot: &Snapshot) -> Helper {
+    let template = sample_pod_template();
+    let set = &snapshot.objects.stateful_set;
+    let pod = snapshot.members[&Ordinal(ordinal)].pod.as_ref();
+    HelperBuilder {
         set,
-        template: &template,
+        pod_template: &template,
     }
-    .helper(Ordinal(ordinal), kind, pod, Some("/var/lib/mysql"))
+    .volume_helper(Ordinal(ordinal), kind, pod, Some("/var/lib/mysql"))
     .unwrap()
 }
 
 #[test]
-fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
-    let seen = healthy_galera();
-    let helper = helper(HelperKind::Inspect, 1, &seen);
-    let spec = &helper.job["spec"]["template"]["spec"];
+fn an_inspect_helper_is_read_only_and_inherits_only_what_it_needs() {
+    let snapshot = healthy_galera();
+    let helper = build_helper(HelperKind::Inspect, 1, &snapshot);
+    let spec = &helper.job_manifest["spec"]["template"]["spec"];
+
     // No init container or command of the pod template, no token, no probe, no sidecar (safety C1).
     assert_eq!(spec["initContainers"], json!([]));
     assert_eq!(spec["containers"].as_array().unwrap().len(), 1);
@@ -74,6 +75,7 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
         assert!(spec["containers"][0][field].is_null(), "{field}");
     }
     assert_eq!(spec["automountServiceAccountToken"], false);
+
     let (temporary, volumes) = spec["volumes"].as_array().unwrap().split_last().unwrap();
     assert_eq!(temporary["emptyDir"], json!({}));
     assert_eq!(volumes.len(), 2, "claims only: {volumes:?}");
@@ -83,6 +85,7 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
             .all(|volume| volume["persistentVolumeClaim"]["readOnly"] == true),
         "{volumes:?}"
     );
+
     let (tmp, mounts) = spec["containers"][0]["volumeMounts"]
         .as_array()
         .unwrap()
@@ -102,7 +105,8 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
         "{:?}",
         helper.claims
     );
-    assert_eq!(helper.mounts, ["/var/lib/mysql", "/extra"]);
+    assert_eq!(helper.mount_paths, ["/var/lib/mysql", "/extra"]);
+
     // On the node of the volume, as the user of the server, with the image that it actually ran.
     assert_eq!(
         spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
@@ -115,10 +119,10 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
 }
 
 #[test]
-fn a_recoverer_is_the_server_without_its_start() {
-    let seen = healthy_galera();
-    let helper = helper(HelperKind::Recover, 2, &seen);
-    let spec = &helper.job["spec"]["template"]["spec"];
+fn a_recovery_helper_has_the_server_settings_but_not_its_start_command() {
+    let snapshot = healthy_galera();
+    let helper = build_helper(HelperKind::RecoverPosition, 2, &snapshot);
+    let spec = &helper.job_manifest["spec"]["template"]["spec"];
     let container = &spec["containers"][0];
     let command: Vec<&str> = container["command"]
         .as_array()
@@ -126,6 +130,7 @@ fn a_recoverer_is_the_server_without_its_start() {
         .iter()
         .filter_map(Value::as_str)
         .collect();
+
     // Options of the server, but none that would bootstrap a cluster.
     assert_eq!(command[3..], ["recover", "/var/lib/mysql", "--wsrep-on=ON"]);
     assert_eq!(spec["hostname"], "db-2");
@@ -137,15 +142,20 @@ fn a_recoverer_is_the_server_without_its_start() {
         (&json!("A"), &json!("1Gi"))
     );
     assert!(container["livenessProbe"].is_null() && container["ports"].is_null());
-    // The container that renders the configuration runs, with an empty directory instead of the data. The one that changes only the data
-    // does not run.
-    let initial = spec["initContainers"].as_array().unwrap();
-    assert_eq!(initial.len(), 1);
+
+    // The container that renders the configuration runs, with an empty directory instead of the
+    // data. The one that changes only the data does not run.
+    let init_containers = spec["initContainers"].as_array().unwrap();
+    assert_eq!(init_containers.len(), 1);
     assert_eq!(
-        (&initial[0]["name"], &initial[0]["volumeMounts"][1]["name"]),
+        (
+            &init_containers[0]["name"],
+            &init_containers[0]["volumeMounts"][1]["name"]
+        ),
         (&json!("render"), &json!("kubectl-mariadb-scratch"))
     );
-    assert!(initial[0]["volumeMounts"][0]["readOnly"].is_null());
+    assert!(init_containers[0]["volumeMounts"][0]["readOnly"].is_null());
+
     let rendered = spec["volumes"]
         .as_array()
         .unwrap()
@@ -165,11 +175,11 @@ fn a_recoverer_is_the_server_without_its_start() {
 
 #[test]
 fn no_helper_carries_a_token_that_the_template_mounts_itself() {
-    let seen = healthy_galera();
-    for kind in [HelperKind::Inspect, HelperKind::Recover] {
+    let snapshot = healthy_galera();
+    for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
         assert!(
-            !helper(kind, 0, &seen)
-                .job
+            !build_helper(kind, 0, &snapshot)
+                .job_manifest
                 .to_string()
                 .contains("serviceAccountToken"),
             "{kind:?}"
@@ -179,27 +189,30 @@ fn no_helper_carries_a_token_that_the_template_mounts_itself() {
 
 #[test]
 fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
-    let mut seen = healthy_galera();
-    seen.objects
+    let mut snapshot = healthy_galera();
+    snapshot
+        .objects
         .stateful_set
         .claim_templates
         .push("galera".to_owned());
-    let mut template = template();
+    let mut template = sample_pod_template();
     let mounts = template["spec"]["containers"][1]["volumeMounts"]
         .as_array_mut()
         .unwrap();
     mounts.push(json!({"name": "galera", "mountPath": "/etc/mysql/mariadb.conf.d"}));
-    let helper = Template {
-        set: &seen.objects.stateful_set,
-        template: &template,
+
+    let helper = HelperBuilder {
+        set: &snapshot.objects.stateful_set,
+        pod_template: &template,
     }
-    .helper(
+    .volume_helper(
         Ordinal(1),
-        HelperKind::Recover,
+        HelperKind::RecoverPosition,
         None,
         Some("/var/lib/mysql"),
     )
     .unwrap();
+
     let written = |claim: &str| {
         helper
             .claims
@@ -217,27 +230,29 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
 
 #[test]
 fn no_selector_of_the_set_finds_a_helper_and_no_set_adopts_it() {
-    let seen = healthy_galera();
-    for kind in [HelperKind::Inspect, HelperKind::Recover] {
-        let helper = helper(kind, 0, &seen);
-        let metadata = &helper.job["spec"]["template"]["metadata"];
+    let snapshot = healthy_galera();
+    for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
+        let helper = build_helper(kind, 0, &snapshot);
+        let metadata = &helper.job_manifest["spec"]["template"]["metadata"];
         let labels = metadata["labels"].as_object().unwrap();
-        let set = &seen.objects.stateful_set;
+        let set = &snapshot.objects.stateful_set;
         assert!(
             set.selector
                 .iter()
                 .any(|(key, value)| labels.get(key) != Some(&json!(value))),
             "{labels:?}"
         );
+
         // Service meshes stay out.
         assert_eq!(metadata["annotations"]["linkerd.io/inject"], "disabled");
-        assert_eq!(Ordinal::of_pod(&set.name, &helper.name), None);
-        let owner = &helper.job["metadata"]["ownerReferences"][0];
+        assert_eq!(Ordinal::from_pod_name(&set.name, &helper.name), None);
+        let owner = &helper.job_manifest["metadata"]["ownerReferences"][0];
         assert_eq!(
             (&owner["uid"], &owner["controller"]),
             (&json!(set.uid), &Value::Null)
         );
-        let spec = &helper.job["spec"];
+
+        let spec = &helper.job_manifest["spec"];
         let lifetime = json!(kind.lifetime().as_secs());
         assert_eq!(
             (
@@ -254,26 +269,30 @@ fn no_selector_of_the_set_finds_a_helper_and_no_set_adopts_it() {
             (&json!(0), &json!("Never"))
         );
         assert!(spec["ttlSecondsAfterFinished"].is_u64());
-        assert_eq!(helper.pod()["metadata"]["name"], helper.name.as_str());
+        assert_eq!(
+            helper.pod_manifest()["metadata"]["name"],
+            helper.name.as_str()
+        );
     }
 }
 
 #[test]
-fn names_fit_however_long_the_set_is_called() {
-    let mut set = stateful_set(1);
+fn helper_names_fit_for_any_length_of_the_stateful_set_name() {
+    let mut set = test_stateful_set(1);
     set.name = "a".repeat(39) + "-" + &"b".repeat(20);
-    let template = template();
-    let helper = Template {
+    let template = sample_pod_template();
+    let helper = HelperBuilder {
         set: &set,
-        template: &template,
+        pod_template: &template,
     }
-    .helper(
+    .volume_helper(
         Ordinal(4_000_000_000),
-        HelperKind::Recover,
+        HelperKind::RecoverPosition,
         None,
         Some("/var/lib/mysql"),
     )
     .unwrap();
+
     assert!(
         helper.name.len() < 63 && !helper.name.contains("--"),
         "{}",
@@ -292,19 +311,21 @@ fn names_fit_however_long_the_set_is_called() {
 
 #[test]
 fn recovery_does_not_guess_where_the_data_is() {
-    let (set, template) = (stateful_set(1), template());
-    let made = Template {
+    let set = test_stateful_set(1);
+    let template = sample_pod_template();
+
+    let result = HelperBuilder {
         set: &set,
-        template: &template,
+        pod_template: &template,
     }
-    .helper(Ordinal(0), HelperKind::Recover, None, None);
-    assert!(made.is_err_and(|why| why.contains("was not found")));
+    .volume_helper(Ordinal(0), HelperKind::RecoverPosition, None, None);
+    assert!(result.is_err_and(|why| why.contains("was not found")));
 }
 
 #[test]
 fn a_tag_is_kept_where_no_digest_is_known() {
-    let mut seen = healthy_galera();
-    let database = &mut seen
+    let mut snapshot = healthy_galera();
+    let database = &mut snapshot
         .members
         .get_mut(&Ordinal(0))
         .unwrap()
@@ -313,38 +334,43 @@ fn a_tag_is_kept_where_no_digest_is_known() {
         .unwrap()
         .containers[0];
     database.image_id = "sha256:0123".to_owned();
-    assert_eq!(helper(HelperKind::Inspect, 0, &seen).image, "mariadb:10.11");
-    seen.members.get_mut(&Ordinal(0)).unwrap().pod = None;
-    let helper = helper(HelperKind::Inspect, 0, &seen);
+
+    assert_eq!(
+        build_helper(HelperKind::Inspect, 0, &snapshot).image,
+        "mariadb:10.11"
+    );
+    snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
+    let helper = build_helper(HelperKind::Inspect, 0, &snapshot);
     assert_eq!(
         (helper.image.as_str(), helper.node),
         ("mariadb:10.11", None)
     );
     assert_eq!(
-        helper.job["spec"]["template"]["spec"]["nodeSelector"]["disk"],
+        helper.job_manifest["spec"]["template"]["spec"]["nodeSelector"]["disk"],
         "ssd"
     );
 }
 
 #[test]
 fn data_without_a_claim_has_no_helper() {
-    let seen = healthy_galera();
-    let mut template = template();
+    let snapshot = healthy_galera();
+    let mut template = sample_pod_template();
     template["spec"]["containers"][1]["volumeMounts"] =
         json!([{"name": "rendered", "mountPath": "/var/lib/mysql"}]);
-    let refused = Template {
-        set: &seen.objects.stateful_set,
-        template: &template,
+
+    let refused = HelperBuilder {
+        set: &snapshot.objects.stateful_set,
+        pod_template: &template,
     }
-    .helper(Ordinal(0), HelperKind::Inspect, None, None);
+    .volume_helper(Ordinal(0), HelperKind::Inspect, None, None);
     assert_eq!(
         refused.unwrap_err(),
         "its data is not on a PVC, so it was deleted with its pod"
     );
 }
 
-fn down(seen: &mut Snapshot, ordinal: u32) {
-    let member = seen.members.get_mut(&Ordinal(ordinal)).unwrap();
+fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
+    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
     member.files = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
     member.server = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
     member.pod.as_mut().unwrap().containers[0].state = ContainerState::Waiting {
@@ -353,11 +379,11 @@ fn down(seen: &mut Snapshot, ordinal: u32) {
     };
 }
 
-fn ordinals(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
+fn planned_and_impossible(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
     let helpers = plan.helpers.iter().map(|helper| helper.ordinal.0).collect();
     (
         helpers,
-        plan.impossible
+        plan.obstacles
             .iter()
             .map(|(ordinal, why)| (ordinal.0, why.as_str()))
             .collect(),
@@ -365,110 +391,127 @@ fn ordinals(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
 }
 
 #[test]
-fn helpers_are_planned_where_they_are_of_use() {
-    let template = template();
-    let inspected = |seen: &Snapshot| {
-        inspections(
-            seen,
-            Template {
-                set: &seen.objects.stateful_set,
-                template: &template,
+fn helpers_are_planned_only_for_unread_volumes_that_can_be_mounted() {
+    let template = sample_pod_template();
+    let inspected = |snapshot: &Snapshot| {
+        plan_inspections(
+            snapshot,
+            HelperBuilder {
+                set: &snapshot.objects.stateful_set,
+                pod_template: &template,
             },
             &BTreeMap::new(),
         )
     };
-    let mut seen = healthy_galera();
-    assert_eq!(ordinals(&inspected(&seen)), (vec![], vec![]));
-    (0..3).for_each(|ordinal| down(&mut seen, ordinal));
-    assert_eq!(ordinals(&inspected(&seen)), (vec![0, 1, 2], vec![]));
-    let Fact::Known(nodes) = &mut seen.objects.nodes else {
+
+    let mut snapshot = healthy_galera();
+    assert_eq!(
+        planned_and_impossible(&inspected(&snapshot)),
+        (vec![], vec![])
+    );
+    (0..3).for_each(|ordinal| put_in_crash_loop(&mut snapshot, ordinal));
+    assert_eq!(
+        planned_and_impossible(&inspected(&snapshot)),
+        (vec![0, 1, 2], vec![])
+    );
+
+    let Fact::Known(nodes) = &mut snapshot.objects.nodes else {
         panic!("known")
     };
     nodes[1].ready = NodeReady::Unresponsive { since: None };
-    let Fact::Known(claims) = &mut seen.objects.claims else {
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("known")
     };
     claims.remove(2);
     claims[0].phase = "Pending".to_owned();
+
     let impossible = vec![
         (0, "the PVC data-db-0 has no volume (Pending)"),
         (1, "its node node-1 does not respond"),
         (2, "there is no PVC data-db-2"),
     ];
-    assert_eq!(ordinals(&inspected(&seen)), (vec![], impossible));
+    assert_eq!(
+        planned_and_impossible(&inspected(&snapshot)),
+        (vec![], impossible)
+    );
 }
 
 /// The scheduler lets a second pod of a `ReadWriteOncePod` PVC wait forever, so none is created.
 #[test]
 fn a_volume_that_only_one_pod_can_use_is_not_read_while_a_pod_uses_it() {
-    let template = template();
-    let mut seen = healthy_galera();
-    (0..3).for_each(|ordinal| down(&mut seen, ordinal));
-    let Fact::Known(claims) = &mut seen.objects.claims else {
+    let template = sample_pod_template();
+    let mut snapshot = healthy_galera();
+    (0..3).for_each(|ordinal| put_in_crash_loop(&mut snapshot, ordinal));
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("known")
     };
     claims
         .iter_mut()
         .for_each(|claim| claim.access_modes = vec!["ReadWriteOncePod".to_owned()]);
-    let pod = |seen: &mut Snapshot, ordinal| {
-        seen.members
+
+    let take_pod = |snapshot: &mut Snapshot, ordinal| {
+        snapshot
+            .members
             .get_mut(&Ordinal(ordinal))
             .unwrap()
             .pod
             .take()
             .unwrap()
     };
-    pod(&mut seen, 0);
-    let waits = pod(&mut seen, 1);
-    seen.members.get_mut(&Ordinal(1)).unwrap().pod = Some(crate::model::kubernetes::Pod {
+    take_pod(&mut snapshot, 0);
+    let unscheduled_pod = take_pod(&mut snapshot, 1);
+    snapshot.members.get_mut(&Ordinal(1)).unwrap().pod = Some(crate::model::kubernetes::Pod {
         node: None,
-        ..waits
+        ..unscheduled_pod
     });
-    let set = &seen.objects.stateful_set;
-    let plan = inspections(
-        &seen,
-        Template {
+
+    let set = &snapshot.objects.stateful_set;
+    let plan = plan_inspections(
+        &snapshot,
+        HelperBuilder {
             set,
-            template: &template,
+            pod_template: &template,
         },
         &BTreeMap::new(),
     );
     let why = "only one pod can use the PVC data-db-2 (ReadWriteOncePod), and db-2 does";
-    assert_eq!(ordinals(&plan), (vec![0, 1], vec![(2, why)]));
+    assert_eq!(planned_and_impossible(&plan), (vec![0, 1], vec![(2, why)]));
 }
 
 #[test]
 fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
-    let template = template();
-    let mut seen = healthy_galera();
+    let template = sample_pod_template();
+    let mut snapshot = healthy_galera();
     for ordinal in 0..3 {
-        down(&mut seen, ordinal);
-        seen.members.get_mut(&Ordinal(ordinal)).unwrap().pod = None;
+        put_in_crash_loop(&mut snapshot, ordinal);
+        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().pod = None;
     }
+
     let node = |name: &str, ready| Node {
         name: name.to_owned(),
         ready,
-        cordoned: false,
+        is_cordoned: false,
         taints: Vec::new(),
         zone: None,
     };
-    let homes = BTreeMap::from([
+    let claim_nodes = BTreeMap::from([
         ("data-db-0".to_owned(), node("node-0", NodeReady::Yes)),
         (
             "data-db-1".to_owned(),
             node("node-1", NodeReady::Unresponsive { since: None }),
         ),
     ]);
-    let plan = inspections(
-        &seen,
-        Template {
-            set: &seen.objects.stateful_set,
-            template: &template,
+
+    let plan = plan_inspections(
+        &snapshot,
+        HelperBuilder {
+            set: &snapshot.objects.stateful_set,
+            pod_template: &template,
         },
-        &homes,
+        &claim_nodes,
     );
     assert_eq!(
-        ordinals(&plan),
+        planned_and_impossible(&plan),
         (
             vec![0, 2],
             vec![(
@@ -481,22 +524,23 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
 
 #[test]
 fn no_position_is_recovered_beside_a_running_container() {
-    let template = template();
-    let mut seen = healthy_galera();
-    let known = seen.members[&Ordinal(2)].files.clone();
-    down(&mut seen, 2);
-    seen.members.get_mut(&Ordinal(2)).unwrap().files = known;
-    let which: BTreeSet<Ordinal> = [1, 2].map(Ordinal).into();
-    let plan = recoveries(
-        &seen,
-        Template {
-            set: &seen.objects.stateful_set,
-            template: &template,
+    let template = sample_pod_template();
+    let mut snapshot = healthy_galera();
+    let known = snapshot.members[&Ordinal(2)].files.clone();
+    put_in_crash_loop(&mut snapshot, 2);
+    snapshot.members.get_mut(&Ordinal(2)).unwrap().files = known;
+
+    let to_recover: BTreeSet<Ordinal> = [1, 2].map(Ordinal).into();
+    let plan = plan_recoveries(
+        &snapshot,
+        HelperBuilder {
+            set: &snapshot.objects.stateful_set,
+            pod_template: &template,
         },
-        &which,
+        &to_recover,
     );
     let why = "container mariadb runs: no position is recovered beside a server";
-    assert_eq!(ordinals(&plan), (vec![2], vec![(1, why)]));
+    assert_eq!(planned_and_impossible(&plan), (vec![2], vec![(1, why)]));
 }
 
 #[test]
@@ -507,28 +551,29 @@ fn the_recovery_script_is_posix_shell_and_refuses_what_it_must() {
         let script = include_str!("../recover.sh");
         // With this PATH, the script finds no server.
         let mut shell = std::process::Command::new("/bin/sh");
-        let ended = shell
+        let output = shell
             .args(["-c", script, "recover"])
             .arg(datadir)
             .env("PATH", datadir)
             .output()
             .unwrap();
-        String::from_utf8(ended.stdout).unwrap()
+        String::from_utf8(output.stdout).unwrap()
     };
+
     assert!(run().contains("contains no database"));
     std::fs::create_dir(datadir.join("mysql")).unwrap();
     std::fs::write(datadir.join("ibdata1"), "").unwrap();
     std::fs::write(datadir.join("grastate.dat"), "").unwrap();
     assert!(run().contains("grastate.dat is empty"));
     std::fs::write(datadir.join("grastate.dat"), "uuid").unwrap();
-    // A donor that was killed is whole.
+    // The data of a donor that was killed is complete.
     std::fs::write(datadir.join("wsrep_sst.pid"), "").unwrap();
     assert!(run().contains("the image has no mariadbd"));
     std::fs::write(datadir.join("sst_in_progress"), "").unwrap();
     assert!(run().contains("sst_in_progress shows that a state transfer was interrupted"));
 }
 
-fn state(seqno: Option<u64>, safe: bool) -> Grastate {
+fn sample_grastate(seqno: Option<u64>, safe: bool) -> Grastate {
     let uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
     Grastate {
         version: Some("2.1".to_owned()),
@@ -539,21 +584,22 @@ fn state(seqno: Option<u64>, safe: bool) -> Grastate {
 }
 
 #[test]
-fn a_writer_reaches_the_data_directory_and_nothing_else() {
-    let seen = healthy_galera();
-    let change = StateChange {
-        before: Some(state(None, false)),
-        after: Some(state(Some(58), true)),
+fn a_write_helper_mounts_only_the_data_directory() {
+    let snapshot = healthy_galera();
+    let change = GrastateChange {
+        before: Some(sample_grastate(None, false)),
+        after: Some(sample_grastate(Some(58), true)),
     };
-    let template = template();
-    let helpers = Template {
-        set: &seen.objects.stateful_set,
-        template: &template,
+    let template = sample_pod_template();
+    let builder = HelperBuilder {
+        set: &snapshot.objects.stateful_set,
+        pod_template: &template,
     };
-    let helper = helpers
-        .writer(Ordinal(1), None, "/var/lib/mysql", &change)
+    let helper = builder
+        .write_grastate_helper(Ordinal(1), None, "/var/lib/mysql", &change)
         .unwrap();
-    let spec = &helper.job["spec"]["template"]["spec"];
+
+    let spec = &helper.job_manifest["spec"]["template"]["spec"];
     assert_eq!(helper.claims, [("data-db-1".to_owned(), true)]);
     assert_eq!(
         (
@@ -571,86 +617,100 @@ fn a_writer_reaches_the_data_directory_and_nothing_else() {
     assert_eq!(helper.name, "db-1-write");
 }
 
-/// Runs the script that writes in `datadir`; its exit code and its last line.
-fn write(datadir: &std::path::Path, change: &StateChange) -> (Option<i32>, String) {
+/// Runs `write.sh` on `datadir`, and returns its exit code and its last line.
+fn run_write_script(datadir: &std::path::Path, change: &GrastateChange) -> (Option<i32>, String) {
     let text =
         |state: &Option<Grastate>| state.as_ref().map(ToString::to_string).unwrap_or_default();
-    let ended = std::process::Command::new("sh")
+    let output = std::process::Command::new("sh")
         .args(["-c", include_str!("../write.sh"), "write"])
         .arg(datadir)
         .args([text(&change.before), text(&change.after)])
         .output()
         .unwrap();
-    let said = String::from_utf8(ended.stdout).unwrap();
+
+    let log = String::from_utf8(output.stdout).unwrap();
     (
-        ended.status.code(),
-        said.lines().last().unwrap_or_default().to_owned(),
+        output.status.code(),
+        log.lines().last().unwrap_or_default().to_owned(),
     )
 }
 
 #[test]
 fn a_state_is_written_only_over_what_was_seen_and_can_be_reverted() {
     let folder = tempfile::tempdir().unwrap();
-    let (datadir, file) = (folder.path(), folder.path().join("grastate.dat"));
+    let datadir = folder.path();
+    let file = folder.path().join("grastate.dat");
     let killed =
         include_str!("../../../../tests/fixtures/galera-10.11/e4-after-kill9-grastate.dat");
-    let change = StateChange {
+    let change = GrastateChange {
         before: Some(Grastate::parse(killed).unwrap()),
-        after: Some(state(Some(58), true)),
+        after: Some(sample_grastate(Some(58), true)),
     };
-    assert!(write(datadir, &change).1.ends_with("contains no database"));
+
+    assert!(
+        run_write_script(datadir, &change)
+            .1
+            .ends_with("contains no database")
+    );
     std::fs::create_dir(datadir.join("mysql")).unwrap();
     // As Galera pads a file that it has rewritten.
     std::fs::write(&file, format!("{killed}   ")).unwrap();
+
     let done = (
         Some(0),
         "kubectl-mariadb: grastate.dat: uuid 2ec812f1-e4f6-11f1-ad8a-7a5c33de3170 seqno 58 safe_to_bootstrap 1 ".to_owned(),
     );
-    assert_eq!(write(datadir, &change), done);
+    assert_eq!(run_write_script(datadir, &change), done);
     assert_eq!(
         Grastate::parse(&std::fs::read_to_string(&file).unwrap()),
-        Ok(state(Some(58), true))
+        Ok(sample_grastate(Some(58), true))
     );
     assert_eq!(
-        write(datadir, &change),
+        run_write_script(datadir, &change),
         done,
         "a step that is repeated changes nothing"
     );
-    assert_eq!(written(&done.1, &change), Ok(()));
-    assert!(written(&done.1, &change.reversed()).is_err_and(|why| why.contains("now says")));
-    assert!(written("", &change).is_err_and(|why| why.contains("unknown")));
-    assert_eq!(write(datadir, &change.reversed()).0, Some(0));
+
+    assert_eq!(confirm_grastate_written(&done.1, &change), Ok(()));
+    assert!(
+        confirm_grastate_written(&done.1, &change.reversed())
+            .is_err_and(|why| why.contains("now says"))
+    );
+    assert!(confirm_grastate_written("", &change).is_err_and(|why| why.contains("unknown")));
+    assert_eq!(run_write_script(datadir, &change.reversed()).0, Some(0));
     assert_eq!(
         Grastate::parse(&std::fs::read_to_string(&file).unwrap()).ok(),
         change.before
     );
-    std::fs::write(&file, state(Some(59), false).to_string()).unwrap();
-    let (code, said) = write(datadir, &change);
+
+    std::fs::write(&file, sample_grastate(Some(59), false).to_string()).unwrap();
+    let (code, log) = run_write_script(datadir, &change);
     assert!(
-        written(&said, &change)
+        confirm_grastate_written(&log, &change)
             .is_err_and(|why| why.starts_with("it was refused: grastate.dat has changed"))
     );
     assert!(
         code == Some(3)
-            && said.contains("has changed since it was checked: uuid")
-            && said.contains("seqno 59"),
-        "{said}"
+            && log.contains("has changed since it was checked: uuid")
+            && log.contains("seqno 59"),
+        "{log}"
     );
     assert_eq!(
         Grastate::parse(&std::fs::read_to_string(&file).unwrap()),
-        Ok(state(Some(59), false)),
+        Ok(sample_grastate(Some(59), false)),
         "E4"
     );
+
     // A file that was not there is not left behind.
     std::fs::remove_file(&file).unwrap();
-    let new = StateChange {
+    let new = GrastateChange {
         before: None,
-        after: Some(state(Some(58), true)),
+        after: Some(sample_grastate(Some(58), true)),
     };
     assert_eq!(
         (
-            write(datadir, &new).0,
-            write(datadir, &new.reversed()).0,
+            run_write_script(datadir, &new).0,
+            run_write_script(datadir, &new.reversed()).0,
             file.exists()
         ),
         (Some(0), Some(0), false)
@@ -659,39 +719,42 @@ fn a_state_is_written_only_over_what_was_seen_and_can_be_reverted() {
 
 #[test]
 fn a_pod_that_admission_changed_is_not_accepted() {
-    let seen = healthy_galera();
-    for kind in [HelperKind::Inspect, HelperKind::Recover] {
-        let helper = helper(kind, 0, &seen);
-        assert_eq!(accepted(&helper, &helper.pod()), Ok(()));
-        let mut injected = helper.pod();
+    let snapshot = healthy_galera();
+    for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
+        let helper = build_helper(kind, 0, &snapshot);
+        assert_eq!(check_admitted_pod(&helper, &helper.pod_manifest()), Ok(()));
+        let mut injected = helper.pod_manifest();
         injected["spec"]["initContainers"]
             .as_array_mut()
             .unwrap()
             .push(json!({"name": "istio-proxy", "restartPolicy": "Always"}));
         assert!(
-            accepted(&helper, &injected)
+            check_admitted_pod(&helper, &injected)
                 .unwrap_err()
                 .contains("istio-proxy")
         );
     }
-    let helper = helper(HelperKind::Inspect, 0, &seen);
-    let mut writable = helper.pod();
+
+    let helper = build_helper(HelperKind::Inspect, 0, &snapshot);
+    let mut writable = helper.pod_manifest();
     writable["spec"]["volumes"][0]["persistentVolumeClaim"]["readOnly"] = json!(false);
-    assert!(accepted(&helper, &writable).is_err());
+    assert!(check_admitted_pod(&helper, &writable).is_err());
 }
 
 #[test]
 fn the_init_container_of_the_operator_does_not_run_in_a_helper() {
-    let mut template = template();
+    let mut template = sample_pod_template();
     template["spec"]["initContainers"][0]["name"] = json!("init");
-    let count_init_containers = |seen: &Snapshot| {
-        let helpers = Template {
-            set: &seen.objects.stateful_set,
-            template: &template,
+    let count_init_containers = |snapshot: &Snapshot| {
+        let builder = HelperBuilder {
+            set: &snapshot.objects.stateful_set,
+            pod_template: &template,
         };
-        helpers.initial(helpers.database().unwrap(), None).len()
+        builder
+            .required_init_containers(builder.database_container().unwrap(), None)
+            .len()
     };
 
     assert_eq!(count_init_containers(&healthy_galera()), 1);
-    assert_eq!(count_init_containers(&operated_replication()), 0);
+    assert_eq!(count_init_containers(&operator_managed_replication()), 0);
 }

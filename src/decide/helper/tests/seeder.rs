@@ -1,26 +1,29 @@
-//! The helper that takes a copy for a new replica: what it mounts, and what its log says.
+//! The helper that receives a copy for a new replica: what it mounts, and what its log says.
 
 use serde_json::json;
 
-use super::super::{HelperKind, Template, finished};
-use super::template;
+use super::super::{HelperBuilder, HelperKind, confirm_seed_finished};
+use super::sample_pod_template;
 use crate::model::names::Ordinal;
-use crate::model::testing::stateful_set;
+use crate::model::testing::test_stateful_set;
 
 #[test]
-fn a_seeder_writes_to_the_new_volume_alone() {
-    let (set, template) = (stateful_set(3), template());
-    let template = Template {
+fn a_seed_helper_writes_only_to_the_new_volume() {
+    let set = test_stateful_set(3);
+    let template = sample_pod_template();
+    let template = HelperBuilder {
         set: &set,
-        template: &template,
+        pod_template: &template,
     };
-    let helper = template.seeder(Ordinal(3), "/var/lib/mysql").unwrap();
+    let helper = template.seed_helper(Ordinal(3), "/var/lib/mysql").unwrap();
+
     assert_eq!(
         (helper.kind, helper.name.as_str()),
         (HelperKind::Seed, "db-3-seed")
     );
     assert_eq!(helper.claims, [("data-db-3".to_owned(), true)]);
-    let spec = &helper.job["spec"]["template"]["spec"];
+
+    let spec = &helper.job_manifest["spec"]["template"]["spec"];
     // Crash recovery of a copy requires the resources of the server, but no password.
     assert_eq!(
         spec["containers"][0]["resources"],
@@ -28,31 +31,44 @@ fn a_seeder_writes_to_the_new_volume_alone() {
     );
     assert!(spec["containers"][0]["env"].is_null());
     assert_eq!(spec["automountServiceAccountToken"], false);
-    let apart = &spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+
+    let anti_affinity_term = &spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
         [0]["podAffinityTerm"];
-    assert_eq!(apart["labelSelector"]["matchLabels"], json!({"app": "db"}));
+    assert_eq!(
+        anti_affinity_term["labelSelector"]["matchLabels"],
+        json!({"app": "db"})
+    );
     assert!(
-        helper.job["spec"]["template"]["metadata"]["labels"]["app"].is_null(),
+        helper.job_manifest["spec"]["template"]["metadata"]["labels"]["app"].is_null(),
         "it would be taken for a member"
     );
 }
 
 #[test]
-fn only_its_own_words_make_a_copy_whole() {
+fn only_the_final_line_of_the_script_confirms_a_copy() {
     assert_eq!(
-        finished("kubectl-mariadb: listening\ncompleted OK!\nkubectl-mariadb: finished\n"),
+        confirm_seed_finished(
+            "kubectl-mariadb: listening\ncompleted OK!\nkubectl-mariadb: finished\n"
+        ),
         Ok(())
     );
+
     let refused = "kubectl-mariadb: listening\nkubectl-mariadb: refused: the copy ended before it was complete\n";
     assert_eq!(
-        finished(refused),
+        confirm_seed_finished(refused),
         Err("the copy ended before it was complete".to_owned())
     );
+
     let killed =
-        finished("kubectl-mariadb: listening\nInnoDB: Starting crash recovery\n").unwrap_err();
+        confirm_seed_finished("kubectl-mariadb: listening\nInnoDB: Starting crash recovery\n")
+            .unwrap_err();
     assert!(
         killed.ends_with("last output: InnoDB: Starting crash recovery"),
         "{killed}"
     );
-    assert!(finished("").unwrap_err().ends_with("last output: nothing"));
+    assert!(
+        confirm_seed_finished("")
+            .unwrap_err()
+            .ends_with("last output: nothing")
+    );
 }

@@ -1,18 +1,18 @@
-//! Trial starts, and helper pods of sets that mount in other ways.
+//! Trial starts, and helper pods for StatefulSets with unusual mounts.
 
 use serde_json::{Value, json};
 
-use super::super::switch::reached;
-use super::super::{HelperKind, Template};
-use super::template;
+use super::super::{HelperBuilder, HelperKind};
+use super::sample_pod_template;
+use crate::decide::helper::server_option::check_option_reached_server;
 use crate::model::names::Ordinal;
 use crate::model::testing::healthy_galera;
 
 #[test]
 fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
-    let seen = healthy_galera();
-    let set = &seen.objects.stateful_set;
-    let mut template = template();
+    let snapshot = healthy_galera();
+    let set = &snapshot.objects.stateful_set;
+    let mut template = sample_pod_template();
     let volumes = template["spec"]["volumes"].as_array_mut().unwrap();
     volumes.extend([
         json!({"name": "shared", "nfs": {"path": "/"}}),
@@ -25,20 +25,23 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
         json!({"name": "shared", "mountPath": "/s"}),
         json!({"name": "time", "mountPath": "/t"}),
     ]);
-    let pod = seen.members[&Ordinal(1)].pod.as_ref();
-    let trial = Template {
+
+    let pod = snapshot.members[&Ordinal(1)].pod.as_ref();
+    let trial = HelperBuilder {
         set,
-        template: &template,
+        pod_template: &template,
     }
-    .trial(Ordinal(1), pod, "/var/lib/mysql")
+    .trial_start_helper(Ordinal(1), pod, "/var/lib/mysql")
     .unwrap();
-    let spec = &trial.job["spec"]["template"]["spec"];
+
+    let spec = &trial.job_manifest["spec"]["template"]["spec"];
     let container = &spec["containers"][0];
     assert_eq!(
         (&container["command"], &container["name"]),
         (&json!(["docker-entrypoint.sh"]), &json!("helper"))
     );
     assert!(container["livenessProbe"].is_null() && container["ports"].is_null());
+
     let volume = |name: &str| {
         spec["volumes"]
             .as_array()
@@ -54,6 +57,7 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
     );
     assert_eq!(volume("shared"), &json!({"name": "shared", "emptyDir": {}}));
     assert_eq!(volume("extra")["persistentVolumeClaim"]["readOnly"], true);
+
     let mount = |name: &str| {
         container["volumeMounts"]
             .as_array()
@@ -66,15 +70,19 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
         (&mount("time")["readOnly"], &mount("extra")["readOnly"]),
         (&json!(true), &json!(true))
     );
+
     // It cannot find other members, and they cannot find it.
     assert_eq!(
         (&spec["dnsPolicy"], &spec["dnsConfig"]["nameservers"]),
         (&json!("None"), &json!(["127.0.0.1"]))
     );
-    let metadata = &trial.job["spec"]["template"]["metadata"];
+    let metadata = &trial.job_manifest["spec"]["template"]["metadata"];
     assert!(
         metadata["labels"]["app"].is_null()
-            && !trial.job.to_string().contains("serviceAccountToken")
+            && !trial
+                .job_manifest
+                .to_string()
+                .contains("serviceAccountToken")
     );
     assert!(
         metadata["annotations"]["kubectl-mariadb/my.cnf"]
@@ -83,29 +91,35 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
             .contains("binlog_format=kubectl-mariadb-trial")
     );
     assert!(
-        !trial.job.to_string().contains("wsrep_new_cluster=ON"),
+        !trial
+            .job_manifest
+            .to_string()
+            .contains("wsrep_new_cluster=ON"),
         "it would bootstrap a cluster"
     );
-    let initial: Vec<&Value> = spec["initContainers"]
+
+    let init_container_names: Vec<&Value> = spec["initContainers"]
         .as_array()
         .unwrap()
         .iter()
         .map(|one| &one["name"])
         .collect();
-    assert_eq!(initial, ["prepare", "render"]);
+    assert_eq!(init_container_names, ["prepare", "render"]);
     assert_eq!(
         spec["initContainers"][1]["volumeMounts"][1]["name"], "kubectl-mariadb-scratch",
         "it may change the owner of what it likes"
     );
-    assert_eq!(trial.containers, ["helper", "prepare", "render"]);
+    assert_eq!(trial.container_names, ["helper", "prepare", "render"]);
 }
 
 #[test]
 fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
     let refused = "2026-01-02 4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'";
-    assert_eq!(reached(refused), Some(Ok(())));
+    assert_eq!(check_option_reached_server(refused), Some(Ok(())));
     assert_eq!(
-        reached("starting with --binlog-format=kubectl-mariadb-trial\nwaiting for db-1"),
+        check_option_reached_server(
+            "starting with --binlog-format=kubectl-mariadb-trial\nwaiting for db-1"
+        ),
         None
     );
     for started in [
@@ -113,7 +127,7 @@ fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
         "mysqld (server 10.6.12) starting as process 7 ...",
     ] {
         assert!(
-            reached(started)
+            check_option_reached_server(started)
                 .unwrap()
                 .unwrap_err()
                 .contains("as process"),
@@ -122,11 +136,11 @@ fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
     }
 }
 
-/// One claim for all members, a folder each by the name of the pod.
+/// All members share one PVC, and each has a folder named after its pod.
 #[test]
 fn a_helper_finds_the_folder_that_a_variable_names() {
-    let seen = healthy_galera();
-    let mut template = template();
+    let snapshot = healthy_galera();
+    let mut template = sample_pod_template();
     let database = &mut template["spec"]["containers"][1];
     database["env"] = json!([
         {"name": "SECRET", "value": "s"},
@@ -135,14 +149,15 @@ fn a_helper_finds_the_folder_that_a_variable_names() {
     ]);
     database["volumeMounts"] =
         json!([{"name": "extra", "mountPath": "/var/lib/mysql", "subPathExpr": "$(FOLDER)"}]);
-    for kind in [HelperKind::Inspect, HelperKind::Recover] {
-        let helper = Template {
-            set: &seen.objects.stateful_set,
-            template: &template,
+
+    for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
+        let helper = HelperBuilder {
+            set: &snapshot.objects.stateful_set,
+            pod_template: &template,
         }
-        .helper(Ordinal(2), kind, None, Some("/var/lib/mysql"))
+        .volume_helper(Ordinal(2), kind, None, Some("/var/lib/mysql"))
         .unwrap();
-        let container = &helper.job["spec"]["template"]["spec"]["containers"][0];
+        let container = &helper.job_manifest["spec"]["template"]["spec"]["containers"][0];
         assert_eq!(container["volumeMounts"][0]["subPathExpr"], "$(FOLDER)");
         let variables = container["env"].as_array().unwrap();
         let pod = json!({"name": "POD", "value": "db-2"});

@@ -1,68 +1,84 @@
-//! The primary of a replicating cluster of mariadb-operator, which moves it itself.
+//! Steps around a switchover that mariadb-operator performs in a replication cluster.
 //!
-//! While it creates its replication account on the new primary, no replica is connected yet, so the new primary waits for an acknowledgement
-//! until `rpl_semi_sync_master_timeout` is over: 10 s by default, in which no client can write (25.10.4, seen). That variable is lowered
-//! before, and restored afterwards.
+//! While the operator creates its replication account on the new primary, no replica is connected
+//! yet. The new primary therefore waits for an acknowledgement until `rpl_semi_sync_master_timeout`
+//! expires: 10 s by default, during which no client can write (observed with 25.10.4). That
+//! variable is lowered before the switchover, and restored afterwards.
 
-use crate::decide::operation::action::Action;
-use crate::decide::operation::formation::{Formation, lead_to, leads, server};
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, responding_server, verify_replicas_follow, verify_still_primary,
+};
 use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::view;
+use super::mariadb_object;
 
-/// How long the new primary waits for an acknowledgement while the operator moves it. In milliseconds.
-pub const BRIEF: u64 = 50;
+/// How long the new primary waits for an acknowledgement during a switchover by mariadb-operator.
+pub const LOWERED_SEMI_SYNC_TIMEOUT_MS: u64 = 50;
 
-impl Formation {
-    /// Of a cluster of mariadb-operator: another server is promoted before this one stops, preferably one that is not `due` any more, else
-    /// the lowest ordinal (safety D3). Otherwise the operator would fail over during the restart, and an acknowledged row may be on no
-    /// other server yet.
+impl ExpectedTopology {
+    /// If `ordinal` is the primary of a mariadb-operator cluster: the step that promotes another
+    /// server before it stops, and the resulting formation. Prefers a server that is not in
+    /// `pending_restarts`, then the lowest ordinal (safety D3). Without this step the operator
+    /// would fail over during the restart, when an acknowledged row may not be on any other server
+    /// yet.
     #[must_use]
-    pub fn moved_off(
+    pub fn operator_switchover_before_stop(
         self,
-        seen: &Snapshot,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
-        due: &[Ordinal],
+        pending_restarts: &[Ordinal],
     ) -> Option<(Self, Step)> {
         let Self::Replication { primary, .. } = self else {
             return None;
         };
-        view(seen).filter(|_| primary == ordinal)?;
-        let mut others: Vec<Ordinal> = seen
+        mariadb_object(snapshot).filter(|_| primary == ordinal)?;
+
+        let mut others: Vec<Ordinal> = snapshot
             .objects
             .stateful_set
-            .wanted()
+            .desired_ordinals()
             .filter(|other| *other != ordinal)
             .collect();
-        others.sort_by_key(|other| (due.contains(other), *other));
+        others.sort_by_key(|other| (pending_restarts.contains(other), *other));
         let to = *others.first()?;
-        let (pod, from) = (seen.pod_name(to), seen.pod_name(ordinal));
-        let say = format!(
-            "have mariadb-operator promote {pod}, because the primary {from} is replaced next"
+
+        let new_primary = snapshot.pod_name(to);
+        let old_primary = snapshot.pod_name(ordinal);
+        let description = format!(
+            "have mariadb-operator promote {new_primary}, because the primary {old_primary} is replaced next"
         );
         let step = Step::new(
-            format!("make {pod} the primary"),
-            say,
-            Action::MovePrimary { to },
+            format!("make {new_primary} the primary"),
+            description,
+            Action::OperatorSwitchover { to },
         );
+
         Some((
             Self::Replication {
                 primary: to,
-                writable: true,
+                was_writable: true,
             },
             step,
         ))
     }
 
-    /// The warning before mariadb-operator moves the primary. It first makes the new primary writable, and then sets the replicas to the
-    /// position that this one has by then (25.10.4, seen: in a switchover under clients that wrote to the pods directly, one replica lost
-    /// 436 acknowledged rows, with both threads running and no lag). Its Service points to the new primary only afterwards.
+    /// The warning shown before mariadb-operator moves the primary. The operator first makes the
+    /// new primary writable, and then sets the replicas to the position that it has reached by
+    /// then. Its Service points to the new primary only afterwards. (Observed with 25.10.4: with
+    /// clients that wrote to the pods directly, one replica lost 436 acknowledged rows, with both
+    /// threads running and no lag.)
     #[must_use]
-    pub fn moving_note(self, seen: &Snapshot, due: &[Ordinal]) -> Option<String> {
-        let view = view(seen)?;
-        self.primary().filter(|primary| due.contains(primary))?;
+    pub fn operator_switchover_warning(
+        self,
+        snapshot: &Snapshot,
+        pending_restarts: &[Ordinal],
+    ) -> Option<String> {
+        let view = mariadb_object(snapshot)?;
+        self.primary()
+            .filter(|primary| pending_restarts.contains(primary))?;
         Some(format!(
             "Clients must connect through the Service {}-primary. While mariadb-operator promotes the new primary, which takes about a \
              second, a write that reaches it in another way may be missing on a replica, and nothing shows that.",
@@ -70,51 +86,75 @@ impl Formation {
         ))
     }
 
-    /// A restarted replica of mariadb-operator that is writable, because its configuration does not say read-only. The operator makes it
-    /// read-only if it checks before replication runs, and otherwise never (25.10.4, seen: writable for six minutes, until the test ended).
-    pub fn closing(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
-        let Self::Replication { primary, writable } = self else {
+    /// The step that makes a restarted replica of mariadb-operator read-only. It starts writable
+    /// because its configuration does not set `read_only`. The operator corrects that only if it
+    /// checks before replication runs (observed with 25.10.4: writable for six minutes, until the
+    /// test ended).
+    pub fn make_replica_read_only_step(
+        self,
+        snapshot: &Snapshot,
+        was_restarted: impl Fn(&Ordinal) -> bool,
+    ) -> Option<Step> {
+        let Self::Replication {
+            primary,
+            was_writable,
+        } = self
+        else {
             return None;
         };
-        let view = view(seen)?;
+        let view = mariadb_object(snapshot)?;
+
         // A server that is about to be promoted stays writable.
-        let settled = view.status.current_primary_index == Some(primary)
+        let has_no_pending_switchover = view.status.current_primary_index == Some(primary)
             && view.spec.primary_index.is_none_or(|index| index == primary);
-        let stands =
-            settled && lead_to(seen, primary).is_ok() && leads(seen, primary, writable).is_ok();
+        let is_primary_stable = has_no_pending_switchover
+            && verify_replicas_follow(snapshot, primary).is_ok()
+            && verify_still_primary(snapshot, primary, was_writable).is_ok();
+
         let is_writable = |ordinal: &Ordinal| {
-            server(seen, *ordinal)
+            responding_server(snapshot, *ordinal)
                 .is_some_and(|server| !server.read_only && !server.channels.is_empty())
         };
-        let ordinal = seen.objects.stateful_set.wanted().find(|ordinal| {
-            stands && *ordinal != primary && restarted(ordinal) && is_writable(ordinal)
-        })?;
-        let pod = seen.pod_name(ordinal);
-        let say = format!(
+        let ordinal = snapshot
+            .objects
+            .stateful_set
+            .desired_ordinals()
+            .find(|ordinal| {
+                is_primary_stable
+                    && *ordinal != primary
+                    && was_restarted(ordinal)
+                    && is_writable(ordinal)
+            })?;
+
+        let pod = snapshot.pod_name(ordinal);
+        let description = format!(
             "make {pod} read-only: it is a replica, and mariadb-operator has not done that since its restart"
         );
         Some(Step {
-            unasked: true,
+            skips_confirmation: true,
             ..Step::new(
                 format!("close {pod}"),
-                say,
+                description,
                 Action::MakeReadOnly { ordinal },
             )
         })
     }
 }
 
-/// The `rpl_semi_sync_master_timeout` of a server that has to be lowered before the operator promotes it.
+/// The server's `rpl_semi_sync_master_timeout`, if it has to be lowered before the operator
+/// promotes the server.
 #[must_use]
-pub fn waits(seen: &Snapshot, ordinal: Ordinal) -> Option<u64> {
-    server(seen, ordinal)?
+pub fn semi_sync_timeout_to_lower(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u64> {
+    responding_server(snapshot, ordinal)?
         .semi_sync_timeout_ms
-        .filter(|now| *now > BRIEF)
+        .filter(|timeout_ms| *timeout_ms > LOWERED_SEMI_SYNC_TIMEOUT_MS)
 }
 
-/// Restores the variable where the plugin was killed before it did. The operator gives all servers the same value.
-pub fn waits_again(seen: &Snapshot) -> Option<Step> {
-    let view = view(seen)?;
+/// The step that restores `rpl_semi_sync_master_timeout` if the plugin was killed before it did so.
+/// The original value is taken from the other servers, because the operator gives all of them the
+/// same one.
+pub fn restore_semi_sync_timeout_step(snapshot: &Snapshot) -> Option<Step> {
+    let view = mariadb_object(snapshot)?;
     if view
         .spec
         .primary_index
@@ -122,25 +162,28 @@ pub fn waits_again(seen: &Snapshot) -> Option<Step> {
     {
         return None;
     }
-    let ordinals = || seen.objects.stateful_set.wanted();
+
+    let ordinals = || snapshot.objects.stateful_set.desired_ordinals();
     let milliseconds = ordinals()
-        .filter_map(|ordinal| waits(seen, ordinal))
+        .filter_map(|ordinal| semi_sync_timeout_to_lower(snapshot, ordinal))
         .max()?;
     let is_lowered = |ordinal: &Ordinal| {
-        server(seen, *ordinal).is_some_and(|server| server.semi_sync_timeout_ms == Some(BRIEF))
+        responding_server(snapshot, *ordinal)
+            .is_some_and(|server| server.semi_sync_timeout_ms == Some(LOWERED_SEMI_SYNC_TIMEOUT_MS))
     };
     let ordinal = ordinals().find(is_lowered)?;
+
     let id = format!(
         "restore rpl_semi_sync_master_timeout of {}",
-        seen.pod_name(ordinal)
+        snapshot.pod_name(ordinal)
     );
-    let say = format!("{id}: set it back to {milliseconds} ms");
+    let description = format!("{id}: set it back to {milliseconds} ms");
     Some(Step {
-        unasked: true,
+        skips_confirmation: true,
         ..Step::new(
             id,
-            say,
-            Action::Acknowledge {
+            description,
+            Action::SetSemiSyncTimeout {
                 ordinal,
                 milliseconds,
             },

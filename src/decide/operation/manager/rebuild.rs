@@ -2,24 +2,27 @@
 
 use crate::decide::finding::NextCommand;
 use crate::decide::operation::plan::Refusal;
-use crate::decide::rules::primary::REPLICA_STAYS;
+use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::rollout::rolling_out;
-use super::scale::no_template;
-use super::view;
+use super::mariadb_object;
+use super::rollout::is_rolling_out;
+use super::scale::missing_template_refusal;
 
-/// Why the operator of the cluster has to be suspended first, or rebuilds the replica itself.
-pub fn left_to_operator(
-    seen: &Snapshot,
+/// Refuses the rebuild of a replica if mariadb-operator has to be suspended first, or would rebuild
+/// the replica itself.
+pub fn operator_rebuild_refusal(
+    snapshot: &Snapshot,
     ordinal: Ordinal,
     new_volume: bool,
     primary: Ordinal,
 ) -> Option<Refusal> {
-    let view = view(seen)?;
-    let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
-    let refusal = |summary: String| Refusal::new(&REPLICA_STAYS, summary);
+    let view = mariadb_object(snapshot)?;
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    let refuse = |summary: String| Refusal::new(&CANNOT_REBUILD_REPLICA, summary);
+
     if new_volume {
         let because = format!(
             "spec.replication.replica.recovery.enabled of MariaDB {}: must be true",
@@ -32,40 +35,46 @@ pub fn left_to_operator(
             view.name
         );
         let summary = format!("mariadb-operator creates new volumes for replicas of {name} itself");
-        return Some(
-            no_template(seen, view)
-                .unwrap_or_else(|| refusal(summary).because([because]).kubectl(&patch)),
-        );
+        return Some(missing_template_refusal(snapshot, view).unwrap_or_else(|| {
+            refuse(summary)
+                .with_evidence([because])
+                .suggest_kubectl(&patch)
+        }));
     }
-    if view.spec.suspended {
+
+    if view.spec.is_suspended {
         return None;
     }
+
     if view.spec.primary_index.is_some()
         && view.spec.primary_index != view.status.current_primary_index
     {
-        let now = seen.pod_name(primary);
+        let primary_pod = snapshot.pod_name(primary);
         let summary = format!(
             "mariadb-operator is moving the primary of {name}, and waits for {pod} without a time limit"
         );
-        let closed = format!(
-            "{now}, the primary, stays read-only until then: the second command makes it writable again"
+        let read_only_hint = format!(
+            "{primary_pod}, the primary, stays read-only until then: the second command makes it writable again"
         );
-        let mut refusal = refusal(summary)
-            .because([closed])
-            .plugin(&format!("suspend {name}"));
-        refusal
-            .by_hand
-            .push(NextCommand::write(name, &now, "SET GLOBAL read_only = OFF"));
+        let mut refusal = refuse(summary)
+            .with_evidence([read_only_hint])
+            .suggest_plugin(&format!("suspend {name}"));
+        refusal.suggested_commands.push(NextCommand::sql_write(
+            name,
+            &primary_pod,
+            "SET GLOBAL read_only = OFF",
+        ));
         return Some(
             refusal
-                .plugin(&format!("rebuild {pod}"))
-                .plugin(&format!("unsuspend {name}")),
+                .suggest_plugin(&format!("rebuild {pod}"))
+                .suggest_plugin(&format!("unsuspend {name}")),
         );
     }
-    let (summary, because) = if rolling_out(seen) {
+
+    let (summary, because) = if is_rolling_out(snapshot) {
         let revision = format!(
             "status.updateRevision: {}",
-            seen.objects.stateful_set.update_revision
+            snapshot.objects.stateful_set.update_revision
         );
         (
             format!(
@@ -87,12 +96,13 @@ pub fn left_to_operator(
     } else {
         return None;
     };
-    let refusal = refusal(summary)
-        .because([because])
-        .plugin(&format!("suspend {name}"));
+
+    let refusal = refuse(summary)
+        .with_evidence([because])
+        .suggest_plugin(&format!("suspend {name}"));
     Some(
         refusal
-            .plugin(&format!("rebuild {pod}"))
-            .plugin(&format!("unsuspend {name}")),
+            .suggest_plugin(&format!("rebuild {pod}"))
+            .suggest_plugin(&format!("unsuspend {name}")),
     )
 }

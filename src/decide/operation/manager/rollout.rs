@@ -1,24 +1,26 @@
-//! Image and partition, and the object that has them: the StatefulSet, or the `MariaDB` object from which mariadb-operator creates it.
+//! Reads the image and the partition from the object that defines them: the StatefulSet, or the
+//! `MariaDB` object from which mariadb-operator creates it.
 
-use crate::decide::operation::action::Rollout;
 use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::action::RolloutSettings;
 use crate::decide::rules::operations as rules;
-use crate::decide::verdict::before;
+use crate::decide::verdict::format_age;
 use crate::model::kubernetes::{Pod, UpdateStrategy};
 use crate::model::operator::OperatorView;
 use crate::model::snapshot::Snapshot;
 
-use super::{owner, view};
+use super::{mariadb_object, owning_operator};
 
-/// The only update strategy of the operator that respects a partition (25.10.4, seen).
-const HELD: &str = "RollingUpdate";
+/// The only update strategy of the operator that respects a partition (observed with 25.10.4).
+const PARTITIONED_STRATEGY: &str = "RollingUpdate";
 
-impl Rollout {
-    /// The present state. `None`: Kubernetes holds no pod back (`OnDelete`).
+impl RolloutSettings {
+    /// The current image and partition. `None`: the update strategy is `OnDelete`, which has no
+    /// partition.
     #[must_use]
-    pub fn of(seen: &Snapshot) -> Option<Self> {
-        let set = &seen.objects.stateful_set;
-        if let Some(view) = view(seen) {
+    pub fn from_snapshot(snapshot: &Snapshot) -> Option<Self> {
+        let set = &snapshot.objects.stateful_set;
+        if let Some(view) = mariadb_object(snapshot) {
             let image = view
                 .spec
                 .image
@@ -27,35 +29,42 @@ impl Rollout {
             return Some(Self {
                 image,
                 partition: view.spec.partition.unwrap_or(0),
-                strategy: Some(strategy(view).to_owned()),
+                operator_strategy: Some(operator_update_strategy(view).to_owned()),
             });
         }
+
         let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else {
             return None;
         };
         Some(Self {
             image: set.layout.image.clone(),
             partition,
-            strategy: None,
+            operator_strategy: None,
         })
     }
 
-    /// The same, with pods below an index held back.
+    /// A copy in which pods below the index `partition` keep their revision.
     #[must_use]
-    pub fn held_at(&self, partition: u32) -> Self {
-        let strategy = self.strategy.as_ref().map(|_| HELD.to_owned());
+    pub fn with_partition(&self, partition: u32) -> Self {
+        let operator_strategy = self
+            .operator_strategy
+            .as_ref()
+            .map(|_| PARTITIONED_STRATEGY.to_owned());
         Self {
             image: self.image.clone(),
             partition,
-            strategy,
+            operator_strategy,
         }
     }
 
     #[must_use]
-    pub fn told(&self) -> String {
-        let strategy = self.strategy.as_ref().map_or_else(String::new, |strategy| {
-            format!(", updateStrategy {strategy}")
-        });
+    pub fn describe(&self) -> String {
+        let strategy = self
+            .operator_strategy
+            .as_ref()
+            .map_or_else(String::new, |strategy| {
+                format!(", updateStrategy {strategy}")
+            });
         format!(
             "image {}, partition {}{strategy}",
             self.image, self.partition
@@ -63,126 +72,147 @@ impl Rollout {
     }
 }
 
-fn strategy(view: &OperatorView) -> &str {
+fn operator_update_strategy(view: &OperatorView) -> &str {
     view.spec
         .update_strategy
         .as_deref()
         .unwrap_or("ReplicasFirstPrimaryLast")
 }
 
-/// A change that the operator has not applied to the StatefulSet yet, in words that follow "waiting: ".
+/// Describes a change that the operator has not applied to the StatefulSet yet. The text follows
+/// "waiting: ".
 #[must_use]
-pub fn not_passed_on(seen: &Snapshot) -> Option<String> {
-    let (view, told, set) = (view(seen)?, Rollout::of(seen)?, &seen.objects.stateful_set);
-    let held = match (&told.strategy, set.update_strategy) {
+pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
+    let view = mariadb_object(snapshot)?;
+    let desired = RolloutSettings::from_snapshot(snapshot)?;
+    let set = &snapshot.objects.stateful_set;
+    let is_partition_applied = match (&desired.operator_strategy, set.update_strategy) {
         (Some(strategy), UpdateStrategy::RollingUpdate { partition }) => {
-            strategy == HELD && partition == told.partition
+            strategy == PARTITIONED_STRATEGY && partition == desired.partition
         }
-        (Some(strategy), UpdateStrategy::OnDelete) => strategy != HELD,
+        (Some(strategy), UpdateStrategy::OnDelete) => strategy != PARTITIONED_STRATEGY,
         (None, _) => true,
     };
-    let same = set.layout.image == told.image && held;
-    (!same).then(|| {
+    let is_applied = set.layout.image == desired.image && is_partition_applied;
+
+    (!is_applied).then(|| {
         format!(
             "mariadb-operator has not applied the last change to the StatefulSet yet: {}",
-            view.says()
+            view.describe_status()
         )
     })
 }
 
-/// The present state, if Kubernetes and the operator respect a partition.
+/// Returns the current image and partition.
 ///
 /// # Errors
-/// They do not.
-pub fn held_back(seen: &Snapshot) -> Result<Rollout, Refusal> {
-    let set = &seen.objects.stateful_set;
+/// Kubernetes or the operator would not respect a partition, or would replace several pods at once.
+pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSettings, Refusal> {
+    let set = &snapshot.objects.stateful_set;
     let name = &set.name;
-    if let Some(view) = view(seen) {
-        not_steered(seen, view).map_or(Ok(()), Err)?;
+    if let Some(view) = mariadb_object(snapshot)
+        && let Some(refusal) = operator_rollout_refusal(snapshot, view)
+    {
+        return Err(refusal);
     }
-    let Some(from) = Rollout::of(seen) else {
+
+    let Some(rollout) = RolloutSettings::from_snapshot(snapshot) else {
         let summary = format!(
             "{name} has the update strategy OnDelete: any pod that restarts would get the new image"
         );
-        let refusal = Refusal::new(&rules::NOT_HELD, summary)
-            .because(["spec.updateStrategy.type: OnDelete".to_owned()]);
+        let refusal = Refusal::new(&rules::NO_PARTITION_CONTROL, summary)
+            .with_evidence(["spec.updateStrategy.type: OnDelete".to_owned()]);
+
         // Otherwise Kubernetes would replace them all at once, by readiness alone.
-        let is_old = |pod: &&Pod| {
+        let is_outdated = |pod: &&Pod| {
             pod.revision
                 .as_ref()
                 .is_some_and(|revision| *revision != set.update_revision)
         };
-        let old = seen
+        let outdated_pod = snapshot
             .members
             .values()
             .filter_map(|member| member.pod.as_ref())
-            .rfind(is_old);
-        return Err(match old {
+            .rfind(is_outdated);
+
+        return Err(match outdated_pod {
             Some(pod) => {
-                let told = format!(
+                let advice = format!(
                     "{} has an older revision: replace such pods, one at a time, before you change the strategy",
                     pod.name
                 );
                 refusal
-                    .because([told])
-                    .plugin(&format!("can-stop {}", pod.name))
-                    .kubectl(&format!("delete pod {}", pod.name))
+                    .with_evidence([advice])
+                    .suggest_plugin(&format!("can-stop {}", pod.name))
+                    .suggest_kubectl(&format!("delete pod {}", pod.name))
             }
             None => {
                 let change = r#"{"spec":{"updateStrategy":{"type":"RollingUpdate","rollingUpdate":{"partition":0}}}}"#;
-                refusal.kubectl(&format!("patch sts {name} --type merge -p {change}"))
+                refusal.suggest_kubectl(&format!("patch sts {name} --type merge -p {change}"))
             }
         });
     };
-    if let Some(most) = set.max_unavailable.as_ref().filter(|most| *most != "1") {
+
+    if let Some(max_unavailable) = set
+        .max_unavailable
+        .as_ref()
+        .filter(|max_unavailable| *max_unavailable != "1")
+    {
         let summary = format!("{name} lets Kubernetes replace several pods at once");
         let change = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"maxUnavailable":null}}}}"#;
-        return Err(Refusal::new(&rules::NOT_HELD, summary)
-            .because([format!(
-                "spec.updateStrategy.rollingUpdate.maxUnavailable: {most}"
+        return Err(Refusal::new(&rules::NO_PARTITION_CONTROL, summary)
+            .with_evidence([format!(
+                "spec.updateStrategy.rollingUpdate.maxUnavailable: {max_unavailable}"
             )])
-            .kubectl(&format!("patch sts {name} --type merge -p {change}")));
+            .suggest_kubectl(&format!("patch sts {name} --type merge -p {change}")));
     }
-    Ok(from)
+
+    Ok(rollout)
 }
 
-/// The refusal if the operator would not apply a change of its object, or has other work.
-fn not_steered(seen: &Snapshot, view: &OperatorView) -> Option<Refusal> {
-    let name = &seen.target.name;
-    let refuse = |summary: String| Some(Refusal::new(&rules::NOT_HELD, summary));
-    if view.spec.suspended {
+/// Refuses if the operator would not apply a change of its `MariaDB` object, or if a MaxScale moves
+/// the primary.
+fn operator_rollout_refusal(snapshot: &Snapshot, view: &OperatorView) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let refuse = |summary: String| Some(Refusal::new(&rules::NO_PARTITION_CONTROL, summary));
+
+    if view.spec.is_suspended {
         let summary =
             format!("mariadb-operator is suspended for {name}: it would not apply the image");
-        return refuse(summary).map(|refusal| refusal.plugin(&format!("unsuspend {name}")));
+        return refuse(summary).map(|refusal| refusal.suggest_plugin(&format!("unsuspend {name}")));
     }
-    if strategy(view) == "Never" {
+
+    if operator_update_strategy(view) == "Never" {
         let because = format!("spec.updateStrategy.type of MariaDB {}: Never", view.name);
         let change = r#"{"spec":{"updateStrategy":{"type":"ReplicasFirstPrimaryLast"}}}"#;
         return refuse(format!(
             "mariadb-operator is configured never to change the StatefulSet {name}"
         ))
         .map(|refusal| {
-            refusal.because([because]).kubectl(&format!(
+            refusal.with_evidence([because]).suggest_kubectl(&format!(
                 "patch mariadbs.{} {} --type merge -p {change}",
                 view.group.name(),
                 view.name
             ))
         });
     }
-    if view.spec.max_scale.is_some() {
+
+    if view.spec.max_scale_ref.is_some() {
         return refuse(format!(
             "a MaxScale moves the primary of {name}: that is not supported"
         ));
     }
+
     None
 }
 
-/// Whether pods return with another revision. If pods are replaced by hand or by an operator, the StatefulSet keeps its old revision in
-/// `status.currentRevision`: then only the pods themselves show it.
-pub fn rolling_out(seen: &Snapshot) -> bool {
-    let set = &seen.objects.stateful_set;
+/// Whether a restarted pod would get another revision. If pods are replaced by hand or by an
+/// operator, the StatefulSet keeps its old revision in `status.currentRevision`, so the pods
+/// themselves are checked.
+pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
+    let set = &snapshot.objects.stateful_set;
     if set.update_strategy == UpdateStrategy::OnDelete {
-        let pods = seen
+        let pods = snapshot
             .members
             .values()
             .filter_map(|member| member.pod.as_ref());
@@ -190,27 +220,31 @@ pub fn rolling_out(seen: &Snapshot) -> bool {
             .filter_map(|pod| pod.revision.as_ref())
             .any(|revision| *revision != set.update_revision);
     }
+
     set.current_revision != set.update_revision
 }
 
-/// What is known of backups: after an upgrade to a newer series, only a backup restores the old state.
-pub fn backed_up(seen: &Snapshot) -> String {
-    let name = &seen.target.name;
-    let Some(operator) = owner(seen) else {
+/// A sentence about the newest known backup. After an upgrade to a newer series, only a backup
+/// restores the old state.
+pub fn backup_status_note(snapshot: &Snapshot) -> String {
+    let name = &snapshot.target.name;
+    let Some(operator) = owning_operator(snapshot) else {
         return format!(
             "It is unknown whether {name} has a backup: make one, and test that it can be restored."
         );
     };
+
     match operator.backups.known() {
         Err(why) => format!("The backups of {name} could not be read: {why}"),
         Ok(backups) => {
-            let last = backups
+            let newest = backups
                 .iter()
                 .filter_map(|backup| Some((backup.last_success()?, backup)))
                 .max_by_key(|(at, _)| *at);
-            match last {
+            match newest {
                 Some((at, backup)) => {
-                    let (kind, ago) = (backup.kind.name(), before(seen.taken, at));
+                    let kind = backup.kind.kind_name();
+                    let ago = format_age(snapshot.taken_at, at);
                     format!(
                         "The newest backup of {name} that is known to have succeeded is {kind} {}, {ago} ago.",
                         backup.name

@@ -1,175 +1,213 @@
-//! mariadb-operator moves the primary of its clusters itself, as `primary.podIndex` of their object says. It has no deadline: a server
-//! that does not catch up would leave the primary read-only for hours. So the index is changed only while the cluster is healthy, and set
+//! A switchover that mariadb-operator performs when `primary.podIndex` of the `MariaDB` object
+//! changes. The operator has no deadline: a server that does not catch up would leave the primary
+//! read-only for hours. The index is therefore changed only while the cluster is healthy, and set
 //! back after a timeout.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::decide::operation::action::Action;
-use crate::decide::operation::gates::{AGREE, wait};
+use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::switchover::refusals::elsewhere;
-use crate::decide::operation::switchover::{Switchover, formation};
-use crate::decide::rules::primary::OPERATOR_STAYS;
+use crate::decide::operation::primary::switchover::refusals::primary_changed_outside_refusal;
+use crate::decide::operation::primary::switchover::{Switchover, formation_with_primary};
+use crate::decide::rules::primary::OPERATOR_CANNOT_SWITCH;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;
 
-use super::primary::waits_again;
-use super::scale::{denied, under_way};
-use super::steering::unread;
-use super::view;
+use super::mariadb_object;
+use super::primary::restore_semi_sync_timeout_step;
+use super::scale::{under_way, unmet_conditions};
+use super::settings::wait_for_operator_object;
 
-/// How long the operator may take: its own wait for a replica is 10 s, and it makes two attempts then.
-const TAKES: Duration = Duration::from_secs(30);
+/// How long a switchover by the operator may take: it waits 10 s for a replica, and then makes two
+/// attempts.
+const OPERATOR_SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Conditions of a Galera cluster that are False while the operator changes it.
-const QUIET_OF_GALERA: [&str; 4] = ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
+const GALERA_IDLE_CONDITIONS: [&str; 4] =
+    ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
 
-/// The primary of a Galera cluster, as the operator reports.
-pub fn primary(seen: &Snapshot) -> Option<Ordinal> {
-    view(seen)?.status.current_primary_index
+/// The primary of a Galera cluster, as the operator reports it.
+pub fn operator_reported_primary(snapshot: &Snapshot) -> Option<Ordinal> {
+    mariadb_object(snapshot)?.status.current_primary_index
 }
 
-/// Whether the operator would do a switchover now.
-pub fn is_ready(seen: &Snapshot) -> Result<(), Refusal> {
-    let name = &seen.target.name;
-    let refusal = |summary: String| Refusal::new(&OPERATOR_STAYS, summary);
-    let Some(view) = view(seen) else {
+/// Checks that the operator would perform a switchover now.
+pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
+    let name = &snapshot.target.name;
+    let refuse = |summary: String| Refusal::new(&OPERATOR_CANNOT_SWITCH, summary);
+    let Some(view) = mariadb_object(snapshot) else {
         return Err(
-            refusal(format!("the MariaDB object of {name} cannot be read"))
-                .plugin(&format!("status {name}")),
+            refuse(format!("the MariaDB object of {name} cannot be read"))
+                .suggest_plugin(&format!("status {name}")),
         );
     };
-    if view.spec.suspended {
+
+    if view.spec.is_suspended {
         let summary =
             format!("mariadb-operator is suspended for {name}: it would not move the primary");
-        return Err(refusal(summary).plugin(&format!("unsuspend {name}")));
+        return Err(refuse(summary).suggest_plugin(&format!("unsuspend {name}")));
     }
-    if let Some(max_scale) = &view.spec.max_scale {
+
+    if let Some(max_scale) = &view.spec.max_scale_ref {
         let summary = format!(
             "MaxScale {max_scale} moves the primary of {name}, and mariadb-operator does not"
         );
-        return Err(refusal(summary).kubectl(&format!("describe maxscale {max_scale}")));
+        return Err(refuse(summary).suggest_kubectl(&format!("describe maxscale {max_scale}")));
     }
-    let busy = match view.spec.mode {
-        ClusterMode::Replication => under_way(seen, view),
-        ClusterMode::Galera | ClusterMode::Standalone => denied(view, &QUIET_OF_GALERA).collect(),
+
+    let pending_changes = match view.spec.mode {
+        ClusterMode::Replication => under_way(snapshot, view),
+        ClusterMode::Galera | ClusterMode::Standalone => {
+            unmet_conditions(view, &GALERA_IDLE_CONDITIONS).collect()
+        }
     };
-    if !busy.is_empty() {
+    if !pending_changes.is_empty() {
         let summary = format!(
             "mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle"
         );
-        return Err(refusal(summary)
-            .may_pass()
-            .because(busy)
-            .plugin(&format!("status {name}")));
+        return Err(refuse(summary)
+            .into_transient()
+            .with_evidence(pending_changes)
+            .suggest_plugin(&format!("status {name}")));
     }
+
     Ok(())
 }
 
-pub fn decide(seen: &Snapshot, switchover: &Switchover) -> Decision {
-    let Some(view) = view(seen) else {
-        return unread();
+pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
+    let Some(view) = mariadb_object(snapshot) else {
+        return wait_for_operator_object();
     };
-    if switchover.moved && view.spec.primary_index != Some(switchover.to) {
-        return Decision::Refuse(elsewhere(seen, switchover.to, view.spec.primary_index));
+    if switchover.is_moved && view.spec.primary_index != Some(switchover.to) {
+        return Decision::Refuse(primary_changed_outside_refusal(
+            snapshot,
+            switchover.to,
+            view.spec.primary_index,
+        ));
     }
-    let (from, to) = (seen.pod_name(switchover.from), seen.pod_name(switchover.to));
-    if !switchover.moved {
-        let say = format!(
+
+    let from = snapshot.pod_name(switchover.from);
+    let to = snapshot.pod_name(switchover.to);
+    if !switchover.is_moved {
+        let description = format!(
             "let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it"
         );
-        let say = if view.spec.mode == ClusterMode::Galera {
+        let description = if view.spec.mode == ClusterMode::Galera {
             format!("let mariadb-operator point its Services to {to}")
         } else {
-            say
+            description
         };
         let steps = vec![Step::new(
             format!("make {to} the primary"),
-            say,
-            Action::MovePrimary { to: switchover.to },
+            description,
+            Action::OperatorSwitchover { to: switchover.to },
         )];
-        return Decision::Go(Plan {
+        return Decision::Proceed(Plan {
             steps,
-            notes: notes(seen, view, switchover),
+            notes: operator_switchover_notes(snapshot, view, switchover),
             ..Plan::default()
         });
     }
+
     if view.status.current_primary_index != Some(switchover.to) {
-        return wait(
+        return wait_decision(
             format!(
                 "mariadb-operator has not made {to} the primary yet: {}",
-                view.says()
+                view.describe_status()
             ),
-            TAKES,
+            OPERATOR_SWITCHOVER_TIMEOUT,
         );
     }
-    let whole = switchover
-        .formation(seen)
-        .and_then(|formation| formation.whole(seen, &BTreeSet::new()));
-    if let Err(why) = whole {
-        return wait(why, AGREE);
+
+    let health = switchover
+        .target_formation(snapshot)
+        .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::new()));
+    if let Err(why) = health {
+        return wait_decision(why, CONVERGENCE_TIMEOUT);
     }
-    finished(seen)
+
+    finish_operator_switchover(snapshot)
 }
 
-/// The switchover is complete, but the new primary may still wait too briefly for its replicas.
-fn finished(seen: &Snapshot) -> Decision {
-    match waits_again(seen) {
+/// Ends a completed switchover, after restoring the semi-sync timeout of the new primary if it is
+/// still lowered.
+fn finish_operator_switchover(snapshot: &Snapshot) -> Decision {
+    match restore_semi_sync_timeout_step(snapshot) {
         None => Decision::Done,
-        Some(step) => Decision::Go(Plan {
+        Some(step) => Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         }),
     }
 }
 
-/// The index is set back as long as the operator has not moved the primary. After that, the primary stays where it is.
-pub fn back(seen: &Snapshot, switchover: &Switchover) -> Decision {
-    let Some(view) = view(seen) else {
-        return unread();
+/// The next step of an abort: sets `primary.podIndex` back if the operator has not moved the
+/// primary yet. Otherwise the new primary stays.
+pub fn plan_operator_switchover_abort(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
+    let Some(view) = mariadb_object(snapshot) else {
+        return wait_for_operator_object();
     };
-    if let Some(step) = called_off(seen, switchover) {
-        return Decision::Go(Plan {
+
+    if let Some(step) = cancel_operator_switchover_step(snapshot, switchover) {
+        return Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         });
     }
+
     if view.spec.primary_index.is_some()
         && view.spec.primary_index != view.status.current_primary_index
     {
-        return wait(
-            format!("mariadb-operator is moving the primary: {}", view.says()),
-            TAKES,
+        return wait_decision(
+            format!(
+                "mariadb-operator is moving the primary: {}",
+                view.describe_status()
+            ),
+            OPERATOR_SWITCHOVER_TIMEOUT,
         );
     }
-    finished(seen)
+
+    finish_operator_switchover(snapshot)
 }
 
-/// Tells the operator to leave the primary where it is. `None`: no switchover was requested, or the operator has completed it.
-pub fn called_off(seen: &Snapshot, switchover: &Switchover) -> Option<Step> {
-    let view = view(seen)?;
+/// The step that tells the operator to keep the old primary. `None`: no switchover was requested,
+/// or the operator has completed it.
+pub fn cancel_operator_switchover_step(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+) -> Option<Step> {
+    let view = mariadb_object(snapshot)?;
     let is_under_way = view.spec.primary_index == Some(switchover.to)
         && view.status.current_primary_index == Some(switchover.from);
     is_under_way.then(|| {
-        let pod = seen.pod_name(switchover.from);
-        let say = format!("tell mariadb-operator to keep {pod} as the primary: the operator makes it writable again");
-        Step::new(format!("keep {pod} the primary"), say, Action::MovePrimary { to: switchover.from })
+        let pod = snapshot.pod_name(switchover.from);
+        let description = format!("tell mariadb-operator to keep {pod} as the primary: the operator makes it writable again");
+        Step::new(format!("keep {pod} the primary"), description, Action::OperatorSwitchover { to: switchover.from })
     })
 }
 
-fn notes(seen: &Snapshot, view: &OperatorView, switchover: &Switchover) -> Vec<String> {
-    let primary = formation(seen, switchover.from, true).ok();
-    let moving = primary.and_then(|formation| formation.moving_note(seen, &[switchover.from]));
-    let auto = format!(
+fn operator_switchover_notes(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    switchover: &Switchover,
+) -> Vec<String> {
+    let current_formation = formation_with_primary(snapshot, switchover.from, true).ok();
+    let warning = current_formation
+        .and_then(|formation| formation.operator_switchover_warning(snapshot, &[switchover.from]));
+    let gitops_note = format!(
         "If MariaDB {} comes from Git, change primary.podIndex there as well: the next sync would move the primary back.",
         view.name
     );
-    moving.into_iter().chain([auto]).collect()
+
+    let mut all_notes = Vec::from_iter(warning);
+    all_notes.push(gitops_note);
+    all_notes
 }
 
 /// Whether the `MariaDB` object names this primary.
 #[must_use]
-pub fn is_requested(seen: &Snapshot, primary: Ordinal) -> bool {
-    view(seen).is_some_and(|view| view.spec.primary_index == Some(primary))
+pub fn is_requested_primary(snapshot: &Snapshot, primary: Ordinal) -> bool {
+    mariadb_object(snapshot).is_some_and(|view| view.spec.primary_index == Some(primary))
 }

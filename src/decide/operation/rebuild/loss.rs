@@ -1,91 +1,115 @@
-//! What only this member has, as far as it is known.
+//! The data that only the rebuilt Galera member has, as far as that is known.
 
-use crate::decide::operation::gates::galera;
-use crate::decide::operation::memo::Memo;
-use crate::decide::operation::plan::{Loss, Refusal};
+use crate::decide::operation::checks::gates::galera_state_of;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{LossToken, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::model::disk::StateFile;
-use crate::model::galera::Groups;
-use crate::model::position::Position;
+use crate::model::galera::GaleraComponents;
+use crate::model::position::GaleraPosition;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::ClusterStatus;
 
-use super::{Rebuild, disk};
+use super::{GaleraRebuild, member_files};
 
-/// Rows that no other member has, as far as positions show it, in the words that accept their loss.
-pub fn of(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Option<Loss> {
-    let groups = Groups::of(seen);
-    if groups.primaries().any(|one| {
-        one.ordinals.contains(&rebuild.ordinal) && !one.ordinals.is_disjoint(&rebuild.with)
+/// The loss of rows that no other member has, as far as positions show it. Spelled as
+/// `--accept-data-loss` requires.
+pub fn rebuild_loss(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+) -> Option<LossToken> {
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    if groups.primary_components().any(|component| {
+        component.ordinals.contains(&rebuild.ordinal)
+            && !component.ordinals.is_disjoint(&rebuild.other_members)
     }) {
         return None;
     }
-    let name = seen.pod_name(rebuild.ordinal);
+
+    let name = snapshot.pod_name(rebuild.ordinal);
     if groups
-        .primaries()
-        .any(|one| one.ordinals.contains(&rebuild.ordinal))
+        .primary_components()
+        .any(|component| component.ordinals.contains(&rebuild.ordinal))
     {
-        let uuid = galera(seen, rebuild.ordinal)?.status.cluster_state_uuid;
-        return Some(Loss(format!("{name}:{uuid}:since-the-split")));
+        let uuid = galera_state_of(snapshot, rebuild.ordinal)?
+            .status
+            .cluster_state_uuid;
+        return Some(LossToken(format!("{name}:{uuid}:since-the-split")));
     }
-    let highest = rebuild
-        .with
+
+    let highest_of_others = rebuild
+        .other_members
         .iter()
-        .filter_map(|ordinal| galera(seen, *ordinal)?.status.last_committed)
+        .filter_map(|ordinal| galera_state_of(snapshot, *ordinal)?.status.last_committed)
         .max();
-    positions(seen, memo, rebuild).into_iter().find_map(|at| {
-        let seqno = at
-            .seqno
-            .map_or_else(|| "unknown".to_owned(), |seqno| seqno.to_string());
-        let ahead = at
-            .seqno
-            .zip(highest)
-            .is_some_and(|(own, highest)| own > highest);
-        // Only its own position: that of the others changes meanwhile.
-        (at.uuid != rebuild.state_uuid || ahead)
-            .then(|| Loss(format!("{name}:{}:{seqno}", at.uuid)))
-    })
+
+    member_positions(snapshot, memo, rebuild)
+        .into_iter()
+        .find_map(|position| {
+            let seqno = position
+                .seqno
+                .map_or_else(|| "unknown".to_owned(), |seqno| seqno.to_string());
+            let is_ahead = position
+                .seqno
+                .zip(highest_of_others)
+                .is_some_and(|(own_seqno, highest_seqno)| own_seqno > highest_seqno);
+            // The loss names only this member's position, because that of the others keeps
+            // changing.
+            (position.uuid != rebuild.state_uuid || is_ahead)
+                .then(|| LossToken(format!("{name}:{}:{seqno}", position.uuid)))
+        })
 }
 
-/// The positions that its server and its files report, except those that must not be trusted.
-fn positions(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Vec<Position> {
-    let server = galera(seen, rebuild.ordinal).map(|galera| {
+/// The positions that the member's server and files report, except those that must not be trusted.
+fn member_positions(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+) -> Vec<GaleraPosition> {
+    let from_server = galera_state_of(snapshot, rebuild.ordinal).map(|galera| {
         let status = &galera.status;
-        Position {
+        GaleraPosition {
             uuid: status.local_state_uuid,
             seqno: status.last_committed,
             gtid: None,
         }
     });
-    let file = disk(seen, rebuild.ordinal)
-        .or_else(|| memo.recovery.files.get(&rebuild.ordinal))
+    let from_grastate = member_files(snapshot, rebuild.ordinal)
+        .or_else(|| memo.recovery.data_directories.get(&rebuild.ordinal))
         .and_then(|disk| {
             let state = disk.grastate.parsed()?;
-            Some(Position {
+            Some(GaleraPosition {
                 uuid: state.uuid,
                 seqno: state.seqno.filter(|_| disk.gvwstate == StateFile::Absent),
                 gtid: None,
             })
         });
-    server
+
+    from_server
         .into_iter()
-        .chain(file)
-        .filter(|at| !at.uuid.is_nil())
+        .chain(from_grastate)
+        .filter(|position| !position.uuid.is_nil())
         .collect()
 }
 
-/// The refusal if this loss was not accepted.
-pub fn refusal(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Option<Refusal> {
-    let loss = of(seen, memo, rebuild)?;
+/// Refuses if the rebuild would lose data and the user has not accepted that loss.
+pub fn unaccepted_loss_refusal(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+) -> Option<Refusal> {
+    let loss = rebuild_loss(snapshot, memo, rebuild)?;
     if rebuild
-        .accepted
+        .accepted_loss
         .as_ref()
-        .is_some_and(|accepted| accepted.is(&loss))
+        .is_some_and(|accepted| accepted.is_same_loss(&loss))
     {
         return None;
     }
-    let name = seen.pod_name(rebuild.ordinal);
-    let what = if loss.0.ends_with(":since-the-split") {
+
+    let name = snapshot.pod_name(rebuild.ordinal);
+    let summary = if loss.0.ends_with(":since-the-split") {
         format!(
             "{name} is in a primary component of its own: no other member has what clients wrote there"
         )
@@ -94,37 +118,50 @@ pub fn refusal(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Option<Refusa
     } else {
         format!("{name} has another state UUID: no other member has any of its data")
     };
-    let refusal =
-        Refusal::new(&rules::ONLY_HERE, what).because([format!("lost by a rebuild: {}", loss.0)]);
-    // Found during the operation: it has to be aborted, and started again with the accepted loss.
-    let refusal = if memo.recovery.files.contains_key(&rebuild.ordinal) {
-        refusal.plugin(&format!("operation abort {}", seen.target.name))
+
+    let refusal = Refusal::new(&rules::HAS_UNIQUE_DATA, summary)
+        .with_evidence([format!("lost by a rebuild: {}", loss.0)]);
+    // A loss that is found during the operation requires an abort, and a new start with the
+    // accepted loss.
+    let refusal = if memo
+        .recovery
+        .data_directories
+        .contains_key(&rebuild.ordinal)
+    {
+        refusal.suggest_plugin(&format!("operation abort {}", snapshot.target.name))
     } else {
         refusal
     };
-    Some(refusal.plugin(&format!("rebuild {name} --accept-data-loss={}", loss.0)))
+    Some(refusal.suggest_plugin(&format!("rebuild {name} --accept-data-loss={}", loss.0)))
 }
 
-/// The position of a member outside of the component, and what is unknown about it.
-pub fn note(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Option<String> {
-    let name = seen.pod_name(rebuild.ordinal);
-    if !rebuild.claims.is_empty() {
-        let claims: Vec<&str> = rebuild.claims.keys().map(String::as_str).collect();
+/// A note on the position of a member outside the primary component, and on what is unknown about
+/// it.
+pub fn rebuild_loss_note(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+) -> Option<String> {
+    let name = snapshot.pod_name(rebuild.ordinal);
+    if !rebuild.lost_claims.is_empty() {
+        let claims: Vec<&str> = rebuild.lost_claims.keys().map(String::as_str).collect();
         return Some(format!(
             "The data in {} cannot be read: if {name} has accepted writes that the others did not receive, they are only on that volume.",
             claims.join(", ")
         ));
     }
-    if galera(seen, rebuild.ordinal)
+
+    if galera_state_of(snapshot, rebuild.ordinal)
         .is_some_and(|galera| galera.status.cluster_status == ClusterStatus::Primary)
     {
         return None;
     }
-    let at = positions(seen, memo, rebuild)
+
+    let position = member_positions(snapshot, memo, rebuild)
         .into_iter()
-        .find(|at| at.seqno.is_some());
-    Some(match at {
-        Some(Position {
+        .find(|position| position.seqno.is_some());
+    Some(match position {
+        Some(GaleraPosition {
             uuid,
             seqno: Some(seqno),
             ..

@@ -1,13 +1,15 @@
-//! `rebuild`: replaces the data of one Galera member, or of one replica ([`replica`]), by a copy while the others run.
+//! `rebuild`: replaces the data of one Galera member, or of one replica ([`replica`]), by a copy
+//! while the others run.
 //!
-//! The data directory of a member is marked as not to be trusted, even while its server runs, and its pod is deleted: the next server
-//! that starts there receives an SST (safety B10). A volume that is lost with its node is replaced by a new one. The operation is
-//! complete when the data directory shows that an SST has arrived: a server that was never restarted stays Synced with the old data, and
-//! the mark stays.
+//! The data directory of a member is marked as not to be trusted, even while its server runs, and
+//! its pod is deleted: the next server that starts there receives an SST (safety B10). A volume
+//! that is lost with its node is replaced by a new one. The operation is complete when the data
+//! directory shows that an SST has arrived: a server that was never restarted stays Synced with the
+//! old data, and the mark stays.
 
+mod donor;
 mod loss;
 pub mod replica;
-mod source;
 #[cfg(test)]
 mod tests;
 pub(super) mod volume;
@@ -17,315 +19,397 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::can_stop::Load;
-use crate::decide::helper::taken;
+use crate::decide::can_stop::ToleratedLoad;
+use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
 use crate::model::disk::{Disk, StateFile, TransferSide};
 use crate::model::fact::Why;
-use crate::model::galera::Groups;
+use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::action::Action;
-use super::beginning::Beginning;
-use super::gates::{AGREE, JOIN, changed_outside, synced, wait};
-use super::learned::Learned;
-use super::memo::Memo;
-use super::plan::{Decision, Loss, Plan, Refusal, Step};
-use super::procedure::{Completion, Inquiry, Procedure};
-use super::stopped::Stopped;
+use super::checks::gates::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, check_external_changes, verify_member_synced, wait_decision,
+};
+use super::plan::action::Action;
+use super::plan::action_results::ActionResults;
+use super::plan::begin_decision::BeginDecision;
+use super::plan::memo::Memo;
+use super::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
+use super::plan::stop_record::ClusterStopRecord;
+use super::plan::{Decision, LossToken, Plan, Refusal, Step};
 
-pub(super) use source::held_back;
-pub use source::{account_rejected, donors_with_account};
+pub(super) use donor::ordered_ready_blocker;
+pub use donor::{donors_using_sst_account, sst_login_refusal};
 
-use source::DonorComponent;
+use donor::DonorComponent;
 
-/// The Galera member that gets a new copy.
+/// The rebuild of one Galera member, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Rebuild {
+pub struct GaleraRebuild {
     pub ordinal: Ordinal,
-    /// The state UUID of the others.
+    /// The state UUID of the other members.
     pub state_uuid: Uuid,
-    /// Those that were in the primary component when it began.
-    pub with: BTreeSet<Ordinal>,
+    /// The other members that were in the primary component when the rebuild began.
+    #[serde(rename = "with")]
+    pub other_members: BTreeSet<Ordinal>,
     /// uid of the pod that runs on the old data. `None`: there was no pod.
-    pub pod: Option<String>,
-    /// As the container of its server showed it. `None`: it could not be read.
+    #[serde(rename = "pod")]
+    pub old_pod_uid: Option<String>,
+    /// The data directory, as read in the server's container. `None`: it could not be read.
     pub datadir: Option<String>,
     /// The position was removed from the data directory.
     #[serde(default)]
-    pub reset: bool,
-    /// PVCs that are lost with their node, and their uids: new ones replace them. Without any, the volume stays.
+    #[serde(rename = "reset")]
+    pub is_position_reset: bool,
+    /// The names and uids of the PVCs that were lost with their node and are replaced. If empty,
+    /// the volume stays.
     #[serde(default)]
-    pub claims: BTreeMap<String, String>,
-    /// What may be lost.
+    #[serde(rename = "claims")]
+    pub lost_claims: BTreeMap<String, String>,
+    /// The data loss that the user has accepted.
     #[serde(default)]
-    pub accepted: Option<Loss>,
+    #[serde(rename = "accepted")]
+    pub accepted_loss: Option<LossToken>,
 }
 
-/// What the user requests.
+/// What the user requests with `rebuild`.
 #[derive(Clone, Debug)]
 pub struct RebuildRequest {
     pub ordinal: Ordinal,
-    /// Its volume is lost with its node: it gets another one.
-    pub new_volume: bool,
-    /// What may be lost, in the words of the refusal that named it.
-    pub accepted: Option<Loss>,
+    /// Whether the member's volume was lost with its node and has to be replaced.
+    pub needs_new_volume: bool,
+    /// The data loss that the user accepts, spelled as in the refusal that named it.
+    pub accepted_loss: Option<LossToken>,
 }
 
-/// The refusal if there is no such member.
-pub fn unwanted(asked: &RebuildRequest, seen: &Snapshot) -> Option<Refusal> {
-    let set = &seen.objects.stateful_set;
-    (!set.wants(asked.ordinal)).then(|| {
+pub fn not_a_member_refusal(request: &RebuildRequest, snapshot: &Snapshot) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    (!set.includes_ordinal(request.ordinal)).then(|| {
         let summary = format!(
             "{} is not a member of {}",
-            seen.pod_name(asked.ordinal),
+            snapshot.pod_name(request.ordinal),
             set.name
         );
-        Refusal::new(&rules::NOT_THIS_KIND, summary)
-            .because([format!("spec.replicas: {}", set.replicas)])
+        Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, summary)
+            .with_evidence([format!("spec.replicas: {}", set.replicas)])
     })
 }
 
-/// Of a Galera member.
-pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Beginning<Rebuild>, Why> {
-    let ordinal = asked.ordinal;
+/// Checks whether the rebuild of a Galera member can begin.
+pub fn begin_galera_rebuild(
+    request: &RebuildRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<GaleraRebuild>, Why> {
+    let ordinal = request.ordinal;
     // Checked first: a member on a node that does not respond does not respond either.
-    let claims = if asked.new_volume {
-        volume::lost(seen, ordinal)?
+    let claims = if request.needs_new_volume {
+        volume::find_lost_claims(snapshot, ordinal)?
     } else {
-        volume::in_reach(seen, ordinal)?
+        volume::ensure_volume_reachable(snapshot, ordinal)?
     };
-    let claims = match claims {
+    let lost_claims = match claims {
         Ok(claims) => claims,
-        Err(refusal) => return Ok(Beginning::Refuse(refusal)),
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
     };
-    if let Some(why) = taken(seen, ordinal).filter(|_| !asked.new_volume) {
+
+    if let Some(why) =
+        exclusive_mount_conflict(snapshot, ordinal).filter(|_| !request.needs_new_volume)
+    {
         let summary = format!(
             "the data of {} cannot be marked while its pod exists: {why}",
-            seen.pod_name(ordinal)
+            snapshot.pod_name(ordinal)
         );
         let refusal = Refusal::new(&ONE_POD_ONLY, summary);
-        return Ok(Beginning::Refuse(refusal.because(modes(seen, ordinal))));
+        return Ok(BeginDecision::Refuse(
+            refusal.with_evidence(describe_access_modes(snapshot, ordinal)),
+        ));
     }
-    let source = match source::of(seen, ordinal) {
+
+    let source = match donor::find_donor_component(snapshot, ordinal) {
         Ok(Ok(source)) => source,
-        Ok(Err(refusal)) => return Ok(Beginning::Refuse(refusal)),
-        Err(why) if source::crashes(seen, ordinal) => {
-            return Ok(Beginning::Wait {
+        Ok(Err(refusal)) => return Ok(BeginDecision::Refuse(refusal)),
+        Err(why) if donor::is_crash_looping(snapshot, ordinal) => {
+            return Ok(BeginDecision::Wait {
                 why: why.to_string(),
-                limit: AGREE,
-                then: None,
+                limit: CONVERGENCE_TIMEOUT,
+                after_limit: None,
             });
         }
         Err(why) => return Err(why),
     };
-    if let Some(refusal) = source::rejects_account(seen) {
-        return Ok(Beginning::Refuse(refusal));
+
+    if let Some(refusal) = donor::sst_login_refusal_from_logs(snapshot) {
+        return Ok(BeginDecision::Refuse(refusal));
     }
-    // Both checks before the first step require that the load of the others is within the limit (safety D7). Later steps do not wait for
-    // that: a busy cluster may never have such a moment, and the data is marked already.
-    if let Some(refusal) = source::spares(seen, &source, ordinal, Load::Burst)? {
-        return Ok(Beginning::Refuse(refusal));
+
+    // Both checks before the first step require that the load of the others is within the limit
+    // (safety D7). Later steps do not wait for that: a busy cluster may never have such a moment,
+    // and the data is marked already.
+    if let Some(refusal) =
+        donor::member_stop_refusal(snapshot, &source, ordinal, ToleratedLoad::Burst)?
+    {
+        return Ok(BeginDecision::Refuse(refusal));
     }
-    let rebuild = Rebuild {
+
+    let rebuild = GaleraRebuild {
         ordinal,
         state_uuid: source.component.state_uuid,
-        with: source.others(ordinal),
-        pod: pod(seen, ordinal).map(|pod| pod.uid.clone()),
-        datadir: disk(seen, ordinal).map(|disk| disk.datadir.clone()),
-        reset: false,
-        claims,
-        accepted: asked.accepted.clone(),
+        other_members: source.members_except(ordinal),
+        old_pod_uid: member_pod(snapshot, ordinal).map(|pod| pod.uid.clone()),
+        datadir: member_files(snapshot, ordinal).map(|disk| disk.datadir.clone()),
+        is_position_reset: false,
+        lost_claims,
+        accepted_loss: request.accepted_loss.clone(),
     };
-    Ok(Beginning::of(seen, rebuild))
+    Ok(BeginDecision::from_snapshot(snapshot, rebuild))
 }
 
-impl Procedure for Rebuild {
-    fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        decide(seen, memo, self)
+impl Procedure for GaleraRebuild {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        decide_galera_rebuild(snapshot, memo, self)
     }
 
-    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let (pod, name) = (seen.pod_name(self.ordinal), &seen.target.name);
-        Completion::new(format!(
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let pod = snapshot.pod_name(self.ordinal);
+        let name = &snapshot.target.name;
+        OperationSummary::new(format!(
             "{pod} has taken an SST, and is Synced in the primary component of {name}."
         ))
     }
 
-    fn pod(&self) -> Option<Ordinal> {
+    fn target_ordinal(&self) -> Option<Ordinal> {
         Some(self.ordinal)
     }
 
-    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
-        vec![Inquiry::Donors(self.ordinal)]
+    fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
+        vec![PreflightQuery::DonorLogins(self.ordinal)]
     }
 
-    fn learns(&mut self, act: &Action, _learned: &Learned, _aborting: bool) {
-        if let Action::Reset { pod, .. } = act {
-            (self.reset, self.pod) = (true, pod.clone());
+    fn record_result(&mut self, action: &Action, _learned: &ActionResults, _aborting: bool) {
+        if let Action::InvalidatePosition { pod_uid, .. } = action {
+            (self.is_position_reset, self.old_pod_uid) = (true, pod_uid.clone());
         }
     }
 }
 
-fn decide(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Result<Decision, Why> {
-    if memo.stray.is_some() {
-        return Ok(Decision::Refuse(bootstrapped_apart(seen, rebuild)));
+fn decide_galera_rebuild(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+) -> Result<Decision, Why> {
+    if memo.second_cluster_step.is_some() {
+        return Ok(Decision::Refuse(second_cluster_refusal(snapshot, rebuild)));
     }
-    if let Some(decision) = changed_outside(seen, memo) {
+    if let Some(decision) = check_external_changes(snapshot, memo) {
         return Ok(decision);
     }
-    if let Some(step) = stop_second(seen, rebuild) {
-        return Ok(Decision::Go(Plan {
+    if let Some(step) = stop_second_cluster_step(snapshot, rebuild) {
+        return Ok(Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         }));
     }
-    let steps = forecast(seen, memo, rebuild)?;
+
+    let steps = forecast_rebuild_steps(snapshot, memo, rebuild)?;
     if steps.is_empty() {
-        return Ok(match joined(seen, rebuild) {
+        return Ok(match ensure_rejoined(snapshot, rebuild) {
             Ok(()) => Decision::Done,
-            Err(why) => {
-                source::rejects_account(seen).map_or_else(|| wait(why, JOIN), Decision::Refuse)
-            }
+            Err(why) => donor::sst_login_refusal_from_logs(snapshot)
+                .map_or_else(|| wait_decision(why, JOIN_TIMEOUT), Decision::Refuse),
         });
     }
-    if rebuild.claims.is_empty()
-        && let Some(refusal) = loss::refusal(seen, memo, rebuild)
+
+    if rebuild.lost_claims.is_empty()
+        && let Some(refusal) = loss::unaccepted_loss_refusal(snapshot, memo, rebuild)
     {
         return Ok(Decision::Refuse(refusal));
     }
-    // A marked member continues to serve, and receives an SST whenever it restarts: a short limit would have no benefit.
-    let limit = if rebuild.reset { JOIN } else { AGREE };
-    let source = match source::of(seen, rebuild.ordinal)? {
-        Ok(source) if source.component.state_uuid == rebuild.state_uuid => source,
-        Ok(_) => return Ok(Decision::Refuse(source::another_history(seen))),
-        // A missing donor may come back. Without one, the old data is the better copy.
-        Err(refusal) => return Ok(wait(refusal.summary, limit)),
+
+    // A marked member continues to serve, and receives an SST whenever it restarts: a short limit
+    // would have no benefit.
+    let limit = if rebuild.is_position_reset {
+        JOIN_TIMEOUT
+    } else {
+        CONVERGENCE_TIMEOUT
     };
-    if let Some(refusal) = source::spares(seen, &source, rebuild.ordinal, Load::Any)? {
-        return Ok(wait(
-            format!("{}: {}", refusal.summary, refusal.because.join("; ")),
+    let source = match donor::find_donor_component(snapshot, rebuild.ordinal)? {
+        Ok(source) if source.component.state_uuid == rebuild.state_uuid => source,
+        Ok(_) => {
+            return Ok(Decision::Refuse(donor::state_uuid_changed_refusal(
+                snapshot,
+            )));
+        }
+        // A missing donor may come back. Without one, the old data is the better copy.
+        Err(refusal) => return Ok(wait_decision(refusal.summary, limit)),
+    };
+    if let Some(refusal) =
+        donor::member_stop_refusal(snapshot, &source, rebuild.ordinal, ToleratedLoad::Any)?
+    {
+        return Ok(wait_decision(
+            format!("{}: {}", refusal.summary, refusal.evidence.join("; ")),
             limit,
         ));
     }
-    if let Some(refusal) = volume::came_back(seen, rebuild.ordinal, &rebuild.claims)? {
+    if let Some(refusal) =
+        volume::node_returned_refusal(snapshot, rebuild.ordinal, &rebuild.lost_claims)?
+    {
         return Ok(Decision::Refuse(refusal));
     }
-    let losses = loss::of(seen, memo, rebuild).into_iter().collect();
-    Ok(Decision::Go(Plan {
+
+    let losses = loss::rebuild_loss(snapshot, memo, rebuild)
+        .into_iter()
+        .collect();
+    Ok(Decision::Proceed(Plan {
         steps,
         losses,
-        notes: notes(seen, memo, rebuild, &source),
+        notes: galera_rebuild_notes(snapshot, memo, rebuild, &source),
         ..Plan::default()
     }))
 }
 
-/// The remaining changes. What follows is only waited for.
-fn forecast(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Result<Vec<Step>, Why> {
+/// The remaining steps of the rebuild. After them, the operation only waits for the member to join.
+fn forecast_rebuild_steps(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+) -> Result<Vec<Step>, Why> {
     let mut steps = Vec::new();
-    let name = seen.pod_name(rebuild.ordinal);
-    if rebuild.claims.is_empty() {
-        if !rebuild.reset {
-            if rebuild.datadir.is_none() && !memo.recovery.files.contains_key(&rebuild.ordinal) {
-                let say = format!(
+    let name = snapshot.pod_name(rebuild.ordinal);
+
+    if rebuild.lost_claims.is_empty() {
+        if !rebuild.is_position_reset {
+            if rebuild.datadir.is_none()
+                && !memo
+                    .recovery
+                    .data_directories
+                    .contains_key(&rebuild.ordinal)
+            {
+                let description = format!(
                     "read the state files of {name} with a helper pod that mounts its volume read-only"
                 );
-                let act = Action::Read {
+                let action = Action::ReadDataDirectories {
                     ordinals: vec![rebuild.ordinal],
                 };
                 steps.push(Step::new(
                     format!("read the state files of {name}"),
-                    say,
-                    act,
+                    description,
+                    action,
                 ));
             }
-            let say = format!(
+
+            let description = format!(
                 "mark the data of {name} in grastate.dat as not to be trusted, with a helper pod: at its next start it requests an SST"
             );
-            let read = memo
+            let datadir_from_helper = memo
                 .recovery
-                .files
+                .data_directories
                 .get(&rebuild.ordinal)
                 .map(|disk| disk.datadir.clone());
-            let likely = || {
-                seen.objects
+            let first_mount_path = || {
+                snapshot
+                    .objects
                     .stateful_set
                     .layout
                     .mounts
                     .first()
                     .map(|mount| mount.path.clone())
             };
-            let datadir = read.or_else(|| rebuild.datadir.clone()).or_else(likely);
+            let datadir = datadir_from_helper
+                .or_else(|| rebuild.datadir.clone())
+                .or_else(first_mount_path);
             let datadir = datadir.ok_or_else(|| {
                 Why::Failed(format!(
                     "the path of the data directory of {name} is unknown"
                 ))
             })?;
-            let act = Action::Reset {
+
+            let action = Action::InvalidatePosition {
                 ordinal: rebuild.ordinal,
                 datadir,
-                pod: pod(seen, rebuild.ordinal).map(|pod| pod.uid.clone()),
+                pod_uid: member_pod(snapshot, rebuild.ordinal).map(|pod| pod.uid.clone()),
             };
-            steps.push(Step::new(format!("mark {name}"), say, act).without_return());
+            steps.push(Step::new(format!("mark {name}"), description, action).into_irreversible());
         }
     } else {
-        steps.extend(volume::replace(seen, rebuild.ordinal, &rebuild.claims)?);
+        steps.extend(volume::delete_lost_claims_steps(
+            snapshot,
+            rebuild.ordinal,
+            &rebuild.lost_claims,
+        )?);
     }
-    if must_restart(seen, rebuild) {
-        let say = format!(
+
+    if must_restart(snapshot, rebuild) {
+        let description = format!(
             "delete the pod {name} with its own grace period, and wait until it has received an SST and is Synced"
         );
-        let act = Action::DeletePods {
+        let action = Action::DeletePods {
             ordinals: vec![rebuild.ordinal],
         };
-        steps.push(Step::new(format!("restart {name}"), say, act).without_return());
+        steps.push(Step::new(format!("restart {name}"), description, action).into_irreversible());
     }
+
     Ok(steps)
 }
 
-/// Whether the pod runs on the old data. A container that crashed may have restarted after the mark was set; it is not disturbed while it
-/// receives its SST.
-fn must_restart(seen: &Snapshot, rebuild: &Rebuild) -> bool {
-    let Some(pod) = pod(seen, rebuild.ordinal).filter(|pod| pod.deletion.is_none()) else {
+/// Whether the pod runs on the old data. A container that crashed may have restarted after the mark
+/// was set; it is not disturbed while it receives its SST.
+fn must_restart(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
+    let Some(pod) =
+        member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())
+    else {
         return false;
     };
-    if (rebuild.reset || !rebuild.claims.is_empty()) && has_copy(seen, rebuild).is_ok() {
+
+    if (rebuild.is_position_reset || !rebuild.lost_claims.is_empty())
+        && ensure_sst_received(snapshot, rebuild).is_ok()
+    {
         return false;
     }
-    let marked = disk(seen, rebuild.ordinal).is_some_and(|disk| !is_trusted(disk));
-    let old_server =
-        rebuild.reset && marked && synced(seen, rebuild.ordinal, rebuild.state_uuid).is_ok();
-    old_server || rebuild.pod.as_ref() == Some(&pod.uid) && !takes_copy(seen, rebuild)
+
+    let is_marked =
+        member_files(snapshot, rebuild.ordinal).is_some_and(|disk| !has_trusted_position(disk));
+    let is_old_server_running = rebuild.is_position_reset
+        && is_marked
+        && verify_member_synced(snapshot, rebuild.ordinal, rebuild.state_uuid).is_ok();
+    is_old_server_running
+        || rebuild.old_pod_uid.as_ref() == Some(&pod.uid) && !is_receiving_sst(snapshot, rebuild)
 }
 
-/// A transfer into the member that began after the mark.
-fn takes_copy(seen: &Snapshot, rebuild: &Rebuild) -> bool {
-    let copying = disk(seen, rebuild.ordinal).and_then(|disk| disk.copying.as_ref());
-    rebuild.reset && copying.is_some_and(|copying| copying.side == TransferSide::Joiner)
+/// Whether the member is receiving an SST that began after its data was marked.
+fn is_receiving_sst(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
+    let copying =
+        member_files(snapshot, rebuild.ordinal).and_then(|disk| disk.sst_process.as_ref());
+    rebuild.is_position_reset && copying.is_some_and(|copying| copying.side == TransferSide::Joiner)
 }
 
-/// Whether the data has arrived after the operation began.
-fn has_copy(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
-    let name = seen.pod_name(rebuild.ordinal);
-    let Some(pod) = pod(seen, rebuild.ordinal) else {
-        let why = source::held_back(seen, rebuild.ordinal)
+/// Checks that the member has received an SST since the operation began.
+fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), String> {
+    let name = snapshot.pod_name(rebuild.ordinal);
+    let Some(pod) = member_pod(snapshot, rebuild.ordinal) else {
+        let why = donor::ordered_ready_blocker(snapshot, rebuild.ordinal)
             .map(|why| format!(": {why}"))
             .unwrap_or_default();
         return Err(format!("{name} has no pod yet{why}"));
     };
-    if pod.deletion.is_some() {
+    if pod.deletion_timestamp.is_some() {
         return Err(format!("{name} is stopping"));
     }
-    if let Some(why) = &pod.unscheduled {
+    if let Some(why) = &pod.unscheduled_reason {
         return Err(format!("{name} cannot be scheduled: {why}"));
     }
-    volume::is_new(seen, rebuild.ordinal, &rebuild.claims)?;
-    synced(seen, rebuild.ordinal, rebuild.state_uuid)?;
-    let member = &seen.members[&rebuild.ordinal];
+
+    volume::ensure_claims_replaced(snapshot, rebuild.ordinal, &rebuild.lost_claims)?;
+    verify_member_synced(snapshot, rebuild.ordinal, rebuild.state_uuid)?;
+
+    let member = &snapshot.members[&rebuild.ordinal];
     let disk = member
         .files
         .known()
@@ -343,20 +427,23 @@ fn has_copy(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
     }
 }
 
-/// Whether the member is in the primary component again, with all that were in it (safety A7).
-fn joined(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
-    has_copy(seen, rebuild)?;
-    let groups = Groups::of(seen);
-    let primaries: Vec<_> = groups.primaries().collect();
-    let [one] = primaries[..] else {
+/// Checks that the member is in the primary component again, with all members that were in it
+/// before (safety A7).
+fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), String> {
+    ensure_sst_received(snapshot, rebuild)?;
+
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let primaries: Vec<_> = groups.primary_components().collect();
+    let [component] = primaries[..] else {
         return Err("the members do not see each other in one primary component yet".to_owned());
     };
+
     let missing = rebuild
-        .with
+        .other_members
         .iter()
         .chain([&rebuild.ordinal])
-        .filter(|ordinal| !one.ordinals.contains(ordinal));
-    let missing: Vec<String> = missing.map(|ordinal| seen.pod_name(*ordinal)).collect();
+        .filter(|ordinal| !component.ordinals.contains(ordinal));
+    let missing: Vec<String> = missing.map(|ordinal| snapshot.pod_name(*ordinal)).collect();
     if missing.is_empty() {
         Ok(())
     } else {
@@ -367,78 +454,95 @@ fn joined(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
     }
 }
 
-/// A member that is Primary without the others has bootstrapped a second cluster: it is stopped at once (safety A7).
-fn stop_second(seen: &Snapshot, rebuild: &Rebuild) -> Option<Step> {
-    let pod = pod(seen, rebuild.ordinal).filter(|pod| pod.deletion.is_none())?;
-    let restarted = rebuild.pod.as_ref() != Some(&pod.uid)
-        && (rebuild.reset || volume::is_new(seen, rebuild.ordinal, &rebuild.claims).is_ok());
-    let groups = Groups::of(seen);
-    let apart = groups
-        .primaries()
-        .any(|one| one.ordinals.iter().eq([&rebuild.ordinal]) && one.others.is_empty());
-    let others = groups
-        .primaries()
-        .any(|one| one.ordinals.is_superset(&rebuild.with));
-    (restarted && apart && others).then(|| {
-        let say = format!(
+/// The step that stops the member at once if it is Primary without the others, because it has then
+/// bootstrapped a second cluster (safety A7).
+fn stop_second_cluster_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Option<Step> {
+    let pod =
+        member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())?;
+    let was_restarted = rebuild.old_pod_uid.as_ref() != Some(&pod.uid)
+        && (rebuild.is_position_reset
+            || volume::ensure_claims_replaced(snapshot, rebuild.ordinal, &rebuild.lost_claims)
+                .is_ok());
+
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let is_primary_alone = groups.primary_components().any(|component| {
+        component.ordinals.iter().eq([&rebuild.ordinal]) && component.other_members.is_empty()
+    });
+    let are_others_primary = groups
+        .primary_components()
+        .any(|component| component.ordinals.is_superset(&rebuild.other_members));
+
+    (was_restarted && is_primary_alone && are_others_primary).then(|| {
+        let description = format!(
             "stop {} again: it bootstrapped a second cluster instead of joining",
             pod.name
         );
-        let act = Action::DeletePods {
+        let action = Action::DeletePods {
             ordinals: vec![rebuild.ordinal],
         };
         Step {
-            emergency: true,
-            ..Step::new(format!("stop the second cluster in {}", pod.name), say, act)
+            is_emergency: true,
+            ..Step::new(
+                format!("stop the second cluster in {}", pod.name),
+                description,
+                action,
+            )
         }
     })
 }
 
-fn bootstrapped_apart(seen: &Snapshot, rebuild: &Rebuild) -> Refusal {
-    let (pod, set) = (seen.pod_name(rebuild.ordinal), &seen.target.name);
+fn second_cluster_refusal(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Refusal {
+    let pod = snapshot.pod_name(rebuild.ordinal);
+    let set = &snapshot.target.name;
     let summary = format!(
         "{pod} bootstrapped a second cluster instead of joining; its pod was deleted, and {set} starts it again"
     );
     Refusal::new(&rules::SECOND_CLUSTER, summary)
-        .because([format!("rebuilt: {pod}")])
-        .plugin(&format!("status {set}"))
-        .plugin(&format!("operation resume {set}"))
+        .with_evidence([format!("rebuilt: {pod}")])
+        .suggest_plugin(&format!("status {set}"))
+        .suggest_plugin(&format!("operation resume {set}"))
 }
 
 /// What the user should know before confirming.
-fn notes(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild, source: &DonorComponent) -> Vec<String> {
-    let name = seen.pod_name(rebuild.ordinal);
-    let mut notes = vec![source.predicts(seen, &name)];
-    if pod(seen, rebuild.ordinal).is_some() {
-        // For three members, a budget usually allows one disruption. A broken member is one already, so the budget would prevent its
-        // repair.
+fn galera_rebuild_notes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    rebuild: &GaleraRebuild,
+    source: &DonorComponent,
+) -> Vec<String> {
+    let name = snapshot.pod_name(rebuild.ordinal);
+    let mut notes = vec![source.describe_sst(snapshot, &name)];
+    if member_pod(snapshot, rebuild.ordinal).is_some() {
+        // For three members, a budget usually allows one disruption. A broken member is one
+        // already, so the budget would prevent its repair.
         notes.push(format!(
             "The pod {name} is deleted, not evicted, so no PodDisruptionBudget applies. This command checks that the others can continue \
              without it."
         ));
     }
-    notes.extend(loss::note(seen, memo, rebuild));
-    notes.extend(volume::notes(seen, &rebuild.claims));
+    notes.extend(loss::rebuild_loss_note(snapshot, memo, rebuild));
+    notes.extend(volume::reclaim_policy_note(snapshot, &rebuild.lost_claims));
     notes
 }
 
-fn pod(seen: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
-    seen.members.get(&ordinal)?.pod.as_ref()
+fn member_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
+    snapshot.members.get(&ordinal)?.pod.as_ref()
 }
 
-fn disk(seen: &Snapshot, ordinal: Ordinal) -> Option<&Disk> {
-    seen.members.get(&ordinal)?.files.known().ok()
+fn member_files(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Disk> {
+    snapshot.members.get(&ordinal)?.files.known().ok()
 }
 
-fn modes(seen: &Snapshot, ordinal: Ordinal) -> Vec<String> {
-    let own: Vec<String> = seen.objects.stateful_set.claims_of(ordinal).collect();
-    let claims = seen
+fn describe_access_modes(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
+    let claim_names: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    let claims = snapshot
         .objects
         .claims
         .known()
         .into_iter()
         .flatten()
-        .filter(|claim| own.contains(&claim.name));
+        .filter(|claim| claim_names.contains(&claim.name));
+
     claims
         .map(|claim| {
             format!(
@@ -450,7 +554,7 @@ fn modes(seen: &Snapshot, ordinal: Ordinal) -> Vec<String> {
         .collect()
 }
 
-/// Whether a server that starts there would trust its own position.
-fn is_trusted(disk: &Disk) -> bool {
+/// Whether a server that starts on this data directory would trust its own position.
+fn has_trusted_position(disk: &Disk) -> bool {
     matches!(&disk.grastate, StateFile::Parsed(state) if !state.uuid.is_nil())
 }

@@ -1,138 +1,171 @@
-//! Rebuilds a replica. A complete and prepared copy is written beside the old data, while the old server may still run. Then the server
-//! stops, a finalizer keeps its Pod object so that the StatefulSet starts no other pod, and the copy replaces the old data (safety D5).
+//! Rebuilds a replica. A complete and prepared copy is written beside the old data, while the old
+//! server may still run. Then the server stops, a finalizer keeps its Pod object so that the
+//! StatefulSet starts no other pod, and the copy replaces the old data (safety D5).
 
 use serde::{Deserialize, Serialize};
 
 use crate::decide::disputed_primary::{dispute_refusal, read_only_command};
 use crate::decide::errant::primary_of_set;
-use crate::decide::helper::taken;
-use crate::decide::operation::action::{Action, PrimaryMove};
-use crate::decide::operation::beginning::Beginning;
-use crate::decide::operation::formation::{BACK, LAG, keeps_up, server};
-use crate::decide::operation::gates::wait;
-use crate::decide::operation::learned::Learned;
+use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::operation::checks::expected_topology::{
+    MAX_LAG_SECONDS, POD_RETURN_TIMEOUT, responding_server, verify_lag_within,
+};
+use crate::decide::operation::checks::gates::wait_decision;
 use crate::decide::operation::manager;
-use crate::decide::operation::memo::Memo;
-use crate::decide::operation::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
-use crate::decide::operation::pod_labels::PodLabels;
-use crate::decide::operation::primary_move::{Following, following, incomplete};
-use crate::decide::operation::procedure::{Completion, Procedure};
-use crate::decide::operation::scale::gives;
-use crate::decide::operation::stopped::Stopped;
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{Decision, LossToken, Plan, Refusal, StartedStep, Step};
+use crate::decide::operation::primary::primary_move::{
+    ReplicationProgress, replication_progress, why_data_may_differ,
+};
+use crate::decide::operation::rolling::pod_labels::AddedPodLabels;
+use crate::decide::operation::scale::datadir_if_copyable;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
-use crate::decide::rules::primary::{REPLICA_STAYS, STRAYED, TARGET_WRITABLE};
+use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
 use crate::decide::rules::volumes as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::replication_source::{
+    ReplicationSource, resolve_channel_source, upstream_channel,
+};
 use crate::model::snapshot::Snapshot;
-use crate::model::source::{Source, source_of, upstream};
 use crate::model::topology::{Primary, Topology};
 
-use super::volume::Claims;
-use super::{RebuildRequest, disk, held_back, modes, pod, volume};
+use super::volume::ClaimUids;
+use super::{
+    RebuildRequest, describe_access_modes, member_files, member_pod, ordered_ready_blocker, volume,
+};
 
-/// What the journal stores about the replica that is rebuilt.
+/// The rebuild of one replica, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Renewed {
+pub struct RebuildReplica {
     pub ordinal: Ordinal,
     pub primary: Ordinal,
     pub datadir: String,
-    /// Distinguishes the copy of this operation from that of another one.
-    pub mark: String,
-    /// PVCs that are lost with their node, by uid: they are replaced first.
-    #[serde(default, skip_serializing_if = "Claims::is_empty")]
-    pub lost: Claims,
+    /// Distinguishes the copy made by this operation from that of another one.
+    #[serde(rename = "mark")]
+    pub copy_id: String,
+    /// The names and uids of the PVCs that were lost with their node. They are replaced first.
+    #[serde(default, skip_serializing_if = "ClaimUids::is_empty")]
+    #[serde(rename = "lost")]
+    pub lost_claims: ClaimUids,
     /// A complete copy exists beside the old data.
     #[serde(default)]
-    pub copied: bool,
+    #[serde(rename = "copied")]
+    pub has_copy: bool,
     /// The copy has replaced the old data.
     #[serde(default)]
-    pub placed: bool,
-    #[serde(default, skip_serializing_if = "PodLabels::is_empty")]
-    pub labels: PodLabels,
+    #[serde(rename = "placed")]
+    pub is_data_replaced: bool,
+    #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
+    pub labels: AddedPodLabels,
 }
 
-/// `None`: this is no replicating set.
-pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Option<Beginning<Renewed>>, Why> {
-    let ordinal = asked.ordinal;
-    let renewed = match primary(seen, ordinal) {
+/// Checks whether the rebuild of a replica can begin. `None`: this is not a replication cluster.
+pub fn begin_replica_rebuild(
+    request: &RebuildRequest,
+    snapshot: &Snapshot,
+) -> Result<Option<BeginDecision<RebuildReplica>>, Why> {
+    let ordinal = request.ordinal;
+    let prepared = match find_rebuild_primary(snapshot, ordinal) {
         Ok(None) => return Ok(None),
-        Ok(Some(primary)) => renewed(asked, seen, ordinal, primary)?,
+        Ok(Some(primary)) => prepare_replica_rebuild(request, snapshot, ordinal, primary)?,
         Err(refusal) => Err(refusal),
     };
-    Ok(Some(match renewed {
-        Ok(renewed) => Beginning::of(seen, renewed),
-        Err(refusal) => Beginning::Refuse(refusal),
+
+    Ok(Some(match prepared {
+        Ok(rebuild) => BeginDecision::from_snapshot(snapshot, rebuild),
+        Err(refusal) => BeginDecision::Refuse(refusal),
     }))
 }
 
-/// What the journal stores, or why the rebuild cannot begin.
-fn renewed(
-    asked: &RebuildRequest,
-    seen: &Snapshot,
+/// The initial state of the rebuild, or the refusal if it cannot begin.
+fn prepare_replica_rebuild(
+    request: &RebuildRequest,
+    snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-) -> Result<Result<Renewed, Refusal>, Why> {
-    if let Some(refusal) =
-        manager::rebuild::left_to_operator(seen, asked.ordinal, asked.new_volume, primary)
-    {
+) -> Result<Result<RebuildReplica, Refusal>, Why> {
+    if let Some(refusal) = manager::rebuild::operator_rebuild_refusal(
+        snapshot,
+        request.ordinal,
+        request.needs_new_volume,
+        primary,
+    ) {
         return Ok(Err(refusal));
     }
-    let lost = if asked.new_volume {
-        volume::lost(seen, ordinal)?
+
+    let claims_check = if request.needs_new_volume {
+        volume::find_lost_claims(snapshot, ordinal)?
     } else {
-        volume::in_reach(seen, ordinal)?
+        volume::ensure_volume_reachable(snapshot, ordinal)?
     };
-    Ok(lost.and_then(|lost| {
-        if server(seen, primary).is_none() {
-            let (name, source) = (&seen.target.name, seen.pod_name(primary));
+
+    Ok(claims_check.and_then(|lost_claims| {
+        if responding_server(snapshot, primary).is_none() {
+            let name = &snapshot.target.name;
+            let source = snapshot.pod_name(primary);
             let summary = format!("{source}, the primary of {name}, does not respond");
-            return Err(Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}")));
+            return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .suggest_plugin(&format!("status {name}")));
         }
-        if let Some(refusal) = writable_refusal(seen, ordinal, primary) {
-            return Err(refusal.plugin(&format!("rebuild {}", seen.pod_name(ordinal))));
+        if let Some(refusal) = writable_refusal(snapshot, ordinal, primary) {
+            return Err(refusal.suggest_plugin(&format!("rebuild {}", snapshot.pod_name(ordinal))));
         }
-        if let Some(why) = held_back(seen, ordinal) {
+
+        if let Some(why) = ordered_ready_blocker(snapshot, ordinal) {
             let summary = format!(
                 "{} would not start again after its rebuild",
-                seen.pod_name(ordinal)
+                snapshot.pod_name(ordinal)
             );
-            let refusal = Refusal::new(&REPLICA_STAYS, summary)
-                .may_pass()
-                .because([why]);
-            return Err(refusal.plugin(&format!("status {}", seen.target.name)));
+            let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .into_transient()
+                .with_evidence([why]);
+            return Err(refusal.suggest_plugin(&format!("status {}", snapshot.target.name)));
         }
-        let (donor, datadir) = donor(seen, ordinal, primary)?;
-        if !asked.new_volume {
-            in_the_way(asked, seen, (ordinal, primary), donor).map_or(Ok(()), Err)?;
+
+        let (donor, datadir) = choose_donor(snapshot, ordinal, primary)?;
+        if !request.needs_new_volume {
+            if let Some(refusal) =
+                copy_obstacle_refusal(request, snapshot, (ordinal, primary), donor)
+            {
+                return Err(refusal);
+            }
         } else if donor == primary {
-            return Err(no_account(seen, ordinal));
+            return Err(lost_account_refusal(snapshot, ordinal));
         }
-        let datadir = disk(seen, ordinal)
+
+        let datadir = member_files(snapshot, ordinal)
             .map_or(datadir, |disk| &disk.datadir)
             .to_owned();
-        Ok(Renewed {
+        Ok(RebuildReplica {
             ordinal,
             primary,
             datadir,
-            mark: seen.taken.to_string(),
-            lost,
-            copied: false,
-            placed: false,
-            labels: PodLabels::of(seen),
+            copy_id: snapshot.taken_at.to_string(),
+            lost_claims,
+            has_copy: false,
+            is_data_replaced: false,
+            labels: AddedPodLabels::from_snapshot(snapshot),
         })
     }))
 }
 
-/// The primary whose data the replica is to have. `None`: this is a Galera cluster, or no server responds.
-fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal> {
-    let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
-    if let Some(refusal) = dispute_refusal(seen) {
+/// The primary whose data the replica will get. `None`: this is a Galera cluster, or no server
+/// responds.
+fn find_rebuild_primary(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal> {
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    if let Some(refusal) = dispute_refusal(snapshot) {
         return Err(refusal);
     }
 
-    let found = match Topology::of(seen) {
+    let found = match Topology::from_snapshot(snapshot) {
         Topology::Galera => None,
         Topology::Replication {
             primary: Primary::Pod(primary),
@@ -145,27 +178,29 @@ fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal
             );
             let because =
                 ["take a backup of that server, and set up the replica from it again".to_owned()];
-            return Err(Refusal::new(&REPLICA_STAYS, summary)
-                .because(because)
-                .plugin(&format!("status {name}")));
+            return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .with_evidence(because)
+                .suggest_plugin(&format!("status {name}")));
         }
-        _ if seen
-            .expected()
-            .all(|(other, _)| server(seen, other).is_none()) =>
+        _ if snapshot
+            .expected_members()
+            .all(|(other, _)| responding_server(snapshot, other).is_none()) =>
         {
             None
         }
-        _ => Some(primary_of_set(seen).ok_or_else(|| {
+        _ => Some(primary_of_set(snapshot).ok_or_else(|| {
             let summary =
                 format!("{name} has no single primary from which {pod} could get its data");
-            Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}"))
+            Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest_plugin(&format!("status {name}"))
         })?),
     };
+
     match found {
         Some(primary) if primary == ordinal => {
             let summary =
                 format!("{pod} is the primary of {name}: make another server the primary first");
-            Err(Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("switchover {name}")))
+            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .suggest_plugin(&format!("switchover {name}")))
         }
         found => Ok(found),
     }
@@ -173,312 +208,392 @@ fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal
 
 /// The refusal if clients can commit on the server. Every pod is selected at least by the governing
 /// Service of its StatefulSet, so this does not depend on which Services can be read.
-fn writable_refusal(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<Refusal> {
-    server(seen, ordinal).filter(|server| !server.read_only)?;
-    let pod = seen.pod_name(ordinal);
-    let slices = seen.objects.endpoint_slices.known().into_iter().flatten();
+fn writable_refusal(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<Refusal> {
+    responding_server(snapshot, ordinal).filter(|server| !server.read_only)?;
+    let pod = snapshot.pod_name(ordinal);
+    let slices = snapshot
+        .objects
+        .endpoint_slices
+        .known()
+        .into_iter()
+        .flatten();
     let services = slices
         .filter(|slice| slice.endpoints.contains_key(&pod))
         .map(|slice| format!("endpoint of service/{}: {pod}", slice.service));
 
     let summary = format!(
         "{pod} accepts writes, which a rebuild would delete; the primary is {}",
-        seen.pod_name(primary)
+        snapshot.pod_name(primary)
     );
     let refusal = Refusal::new(&TARGET_WRITABLE, summary)
-        .because([format!("read_only on {pod}: OFF")])
-        .because(services);
-    Some(refusal.commands(vec![read_only_command(seen, ordinal)]))
+        .with_evidence([format!("read_only on {pod}: OFF")])
+        .with_evidence(services);
+    Some(refusal.with_commands(vec![read_only_command(snapshot, ordinal)]))
 }
 
 /// The refusal if the roles have changed since the rebuild began, while the old data still exists.
-fn changed_roles_refusal(seen: &Snapshot, renewed: &Renewed) -> Option<Refusal> {
-    let name = &seen.target.name;
+fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Option<Refusal> {
+    let name = &snapshot.target.name;
     let abort = format!("operation abort {name}");
-    if let Some(refusal) = dispute_refusal(seen) {
+    if let Some(refusal) = dispute_refusal(snapshot) {
         return Some(
             Refusal {
-                by_hand: Vec::new(),
+                suggested_commands: Vec::new(),
                 ..refusal
             }
-            .plugin(&abort),
+            .suggest_plugin(&abort),
         );
     }
-    if let Some(primary) = primary_of_set(seen).filter(|primary| *primary != renewed.primary) {
-        let (now, before) = (seen.pod_name(primary), seen.pod_name(renewed.primary));
+    if let Some(primary) = primary_of_set(snapshot).filter(|primary| *primary != rebuild.primary) {
+        let current = snapshot.pod_name(primary);
+        let expected = snapshot.pod_name(rebuild.primary);
         let summary =
-            format!("the primary of {name} is {now}, not {before} as this rebuild assumed");
-        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).plugin(&abort));
+            format!("the primary of {name} is {current}, not {expected} as this rebuild assumed");
+        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin(&abort));
     }
 
-    let refusal = writable_refusal(seen, renewed.ordinal, renewed.primary)?;
-    Some(refusal.plugin(&format!("operation resume {name}")))
+    let refusal = writable_refusal(snapshot, rebuild.ordinal, rebuild.primary)?;
+    Some(refusal.suggest_plugin(&format!("operation resume {name}")))
 }
 
-/// A copy of the primary starts with the `master.info` of the replica. If that names a former
-/// primary, the copy would receive the transactions that only the former primary has.
-fn repoint_step(seen: &Snapshot, renewed: &Renewed) -> Option<Step> {
-    let (ordinal, primary) = (renewed.ordinal, renewed.primary);
-    let channel = upstream(seen, ordinal).filter(|channel| channel.uses_gtid)?;
-    let has_other_source =
-        matches!(source_of(seen, ordinal, channel), Source::Pod(source) if source != primary);
+/// The step that points the replica to the current primary. A copy of the primary starts with the
+/// replica's `master.info`. If that named a former primary, the copy would receive the transactions
+/// that only the former primary has.
+fn repoint_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Option<Step> {
+    let ordinal = rebuild.ordinal;
+    let primary = rebuild.primary;
+    let channel = upstream_channel(snapshot, ordinal).filter(|channel| channel.uses_gtid)?;
+    let has_other_source = matches!(resolve_channel_source(snapshot, ordinal, channel), ReplicationSource::Pod(source) if source != primary);
 
     has_other_source.then(|| Step {
-        unasked: true,
-        ..PrimaryMove::new(ordinal, primary).follow(seen, vec![ordinal])
+        skips_confirmation: true,
+        ..PrimaryMove::new(ordinal, primary).repoint_replicas_step(snapshot, vec![ordinal])
     })
 }
 
-/// A primary replicates from no server, and the account that the replica had is lost with its volume.
-fn no_account(seen: &Snapshot, ordinal: Ordinal) -> Refusal {
-    let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
-    let claims: Vec<String> = seen.objects.stateful_set.claims_of(ordinal).collect();
-    Refusal::new(&REPLICA_STAYS, format!("the replication account is lost with the volume of {pod}, and no other replica has it"))
-        .because(["the StatefulSet creates a new volume: set up replication there, then rebuild the replica on it".to_owned()])
-        .kubectl(&format!("delete pvc {} --wait=false", claims.join(" ")))
-        .kubectl(&format!("delete pod {pod}"))
-        .plugin(&format!("status {name}"))
-        .plugin(&format!("rebuild {pod}"))
+/// The refusal if only the primary could be the donor for a new volume. It has no replication
+/// account to pass on, and the replica's own is lost with its volume.
+fn lost_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    let claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    Refusal::new(&CANNOT_REBUILD_REPLICA, format!("the replication account is lost with the volume of {pod}, and no other replica has it"))
+        .with_evidence(["the StatefulSet creates a new volume: set up replication there, then rebuild the replica on it".to_owned()])
+        .suggest_kubectl(&format!("delete pvc {} --wait=false", claims.join(" ")))
+        .suggest_kubectl(&format!("delete pod {pod}"))
+        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin(&format!("rebuild {pod}"))
 }
 
-/// Why no copy can be written beside the data of the replica, or replace it.
-fn in_the_way(
-    asked: &RebuildRequest,
-    seen: &Snapshot,
+/// Refuses if no copy can be written beside the replica's data, or if replacing that data would
+/// cause a loss that was not accepted.
+fn copy_obstacle_refusal(
+    request: &RebuildRequest,
+    snapshot: &Snapshot,
     (ordinal, primary): (Ordinal, Ordinal),
     donor: Ordinal,
 ) -> Option<Refusal> {
-    let (name, pod_name) = (&seen.target.name, seen.pod_name(ordinal));
-    if let Some(why) = taken(seen, ordinal) {
+    let name = &snapshot.target.name;
+    let pod_name = snapshot.pod_name(ordinal);
+    if let Some(why) = exclusive_mount_conflict(snapshot, ordinal) {
         let summary = format!("the copy cannot be written beside the data of {pod_name}: {why}");
-        return Some(Refusal::new(&rules::ONE_POD_ONLY, summary).because(modes(seen, ordinal)));
+        return Some(
+            Refusal::new(&rules::ONE_POD_ONLY, summary)
+                .with_evidence(describe_access_modes(snapshot, ordinal)),
+        );
     }
-    if pod(seen, ordinal).is_none() {
+    if member_pod(snapshot, ordinal).is_none() {
         let summary = format!(
             "{pod_name} has no pod now, so it is unknown on which node its volume can be mounted"
         );
-        return Some(Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}")));
+        return Some(
+            Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .suggest_plugin(&format!("status {name}")),
+        );
     }
-    if let Some(refusal) = no_room(seen, ordinal, donor).or_else(|| files_elsewhere(seen, ordinal))
+    if let Some(refusal) = no_space_refusal(snapshot, ordinal, donor)
+        .or_else(|| external_files_refusal(snapshot, ordinal))
     {
         return Some(refusal);
     }
-    let loss = loss(seen, ordinal, primary)?;
-    (!asked.accepted.as_ref().is_some_and(|accepted| accepted.is(&loss))).then(|| {
-        let summary = match server(seen, ordinal) {
-            Some(_) => format!("{pod_name} has transactions that the primary does not have, and they would be deleted"),
-            None => format!("{pod_name} does not respond, so it is unknown whether it has transactions of its own"),
-        };
-        let refusal = Refusal::new(&STRAYED, summary).because([format!("deleted by a rebuild: {}", loss.0)]);
-        let refusal = match server(seen, ordinal) {
-            Some(_) => refusal.plugin(&format!("backup errant {pod_name} --to {pod_name}-errant.sql")),
-            None => refusal,
-        };
-        refusal.plugin(&format!("rebuild {pod_name} --accept-data-loss={}", loss.0))
-    })
+
+    let lost_transactions = replica_loss(snapshot, ordinal, primary)?;
+    if request
+        .accepted_loss
+        .as_ref()
+        .is_some_and(|accepted| accepted.is_same_loss(&lost_transactions))
+    {
+        return None;
+    }
+
+    let responds = responding_server(snapshot, ordinal).is_some();
+    let summary = if responds {
+        format!(
+            "{pod_name} has transactions that the primary does not have, and they would be deleted"
+        )
+    } else {
+        format!(
+            "{pod_name} does not respond, so it is unknown whether it has transactions of its own"
+        )
+    };
+    let mut refusal = Refusal::new(&SERVER_DIVERGED, summary)
+        .with_evidence([format!("deleted by a rebuild: {}", lost_transactions.0)]);
+    if responds {
+        refusal = refusal.suggest_plugin(&format!(
+            "backup errant {pod_name} --to {pod_name}-errant.sql"
+        ));
+    }
+    Some(refusal.suggest_plugin(&format!(
+        "rebuild {pod_name} --accept-data-loss={}",
+        lost_transactions.0
+    )))
 }
 
-/// The refusal if files of the old data would stay beside the new one: binary logs with other transactions, or a redo log.
-fn files_elsewhere(seen: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
-    let stays = seen
-        .folders(ordinal)
+/// Refuses if files of the old data would remain outside the data directory: binary logs with other
+/// transactions, or a redo log.
+fn external_files_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
+    let persistent_folder = snapshot
+        .server_folders(ordinal)
         .into_iter()
         .skip(1)
-        .find(|folder| !folder.medium.ends_with_pod())?;
-    let pod = seen.pod_name(ordinal);
+        .find(|folder| !folder.medium.is_deleted_with_pod())?;
+
+    let pod = snapshot.pod_name(ordinal);
     let summary = format!(
         "{pod} has files outside of its data directory, and `rebuild` replaces only that directory"
     );
-    let refusal = Refusal::new(&REPLICA_STAYS, summary)
-        .because([format!("{}: {}", stays.contents, stays.path)]);
-    Some(refusal.plugin(&format!("status {}", seen.target.name)))
+    let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary).with_evidence([format!(
+        "{}: {}",
+        persistent_folder.contents, persistent_folder.path
+    )]);
+    Some(refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
 }
 
 /// The refusal if the volume is too small for the copy and the old data.
-fn no_room(seen: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal> {
-    let (needed, space) = (needed(seen, donor)?, &disk(seen, ordinal)?.space);
-    (space.available < needed).then(|| {
-        let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
+fn no_space_refusal(snapshot: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal> {
+    let needed_bytes = bytes_needed_for_copy(snapshot, donor)?;
+    let space = &member_files(snapshot, ordinal)?.space;
+    (space.available < needed_bytes).then(|| {
+        let name = &snapshot.target.name;
+        let pod = snapshot.pod_name(ordinal);
         let summary = format!("the volume of {pod} has no room for a copy beside the old data");
         let because = [
-            format!("space for the copy: {} MiB", needed >> 20),
+            format!("space for the copy: {} MiB", needed_bytes >> 20),
             format!("free: {} MiB", space.available >> 20),
         ];
-        let size = (space.total + needed - space.available).div_ceil(1 << 30);
-        Refusal::new(&REPLICA_STAYS, summary)
-            .because(because)
-            .plugin(&format!("pvc expand {name} --size {size}Gi"))
+        let size_gib = (space.total + needed_bytes - space.available).div_ceil(1 << 30);
+        Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+            .with_evidence(because)
+            .suggest_plugin(&format!("pvc expand {name} --size {size_gib}Gi"))
     })
 }
 
-/// The space that a copy of this server needs, a tenth more than its data. `None`: it is not known.
-fn needed(seen: &Snapshot, donor: Ordinal) -> Option<u64> {
-    disk(seen, donor)?
+/// The space that a copy of the donor needs: a tenth more than its data. `None`: it is not known.
+fn bytes_needed_for_copy(snapshot: &Snapshot, donor: Ordinal) -> Option<u64> {
+    member_files(snapshot, donor)?
         .data_bytes
         .map(|bytes| bytes + bytes / 10)
 }
 
-/// The transactions that only this replica has, up to the last one, in the words that accept their loss.
-fn loss(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<Loss> {
-    let pod = seen.pod_name(ordinal);
-    let Some(own) = server(seen, ordinal) else {
-        return Some(Loss(format!("{pod}:unread")));
+/// The loss of the transactions that only this replica has, up to the last one. Spelled as
+/// `--accept-data-loss` requires.
+fn replica_loss(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<LossToken> {
+    let pod = snapshot.pod_name(ordinal);
+    let Some(replica) = responding_server(snapshot, ordinal) else {
+        return Some(LossToken(format!("{pod}:unread")));
     };
-    let primary = server(seen, primary)?;
-    let errant = own.errant(primary).into_iter();
+
+    let primary = responding_server(snapshot, primary)?;
+    let errant = replica.errant_against_primary(primary).into_iter();
     let errant: Vec<String> = errant
-        .map(|own| format!("{pod}:{}-{}-{}", own.domain, own.server, own.to))
+        .map(|range| format!("{pod}:{}-{}-{}", range.domain, range.server, range.to))
         .collect();
-    (!errant.is_empty()).then(|| Loss(errant.join("+")))
+    (!errant.is_empty()).then(|| LossToken(errant.join("+")))
 }
 
-/// The server that is copied, and its data directory: another replica if possible, so that the primary has no additional load.
-fn donor(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<(Ordinal, &str), Refusal> {
-    let others = seen
-        .expected()
+/// Chooses the server to copy, and returns it with its data directory. Prefers another replica, to
+/// spare the primary the load.
+fn choose_donor(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Result<(Ordinal, &str), Refusal> {
+    let others = snapshot
+        .expected_members()
         .map(|(other, _)| other)
         .filter(|other| ![ordinal, primary].contains(other));
+
     let mut reasons = Vec::new();
     for other in others {
-        match gives(seen, other) {
-            Ok(_) if !server(seen, other).is_some_and(|replica| replica.is_full_replica()) => {
+        match datadir_if_copyable(snapshot, other) {
+            Ok(_)
+                if !responding_server(snapshot, other)
+                    .is_some_and(|replica| replica.is_full_replica()) =>
+            {
                 reasons.push(format!(
                     "{} has a replication filter, so it may lack rows",
-                    seen.pod_name(other)
+                    snapshot.pod_name(other)
                 ));
             }
             // A copy starts a new binary log, so its errant rows could no longer be detected.
-            Ok(_) if loss(seen, other, primary).is_some() => reasons.push(format!(
+            Ok(_) if replica_loss(snapshot, other, primary).is_some() => reasons.push(format!(
                 "{} has transactions that the primary lacks",
-                seen.pod_name(other)
+                snapshot.pod_name(other)
             )),
-            Ok(datadir) if following(seen, other, primary) == Following::Yes => {
+            Ok(datadir)
+                if replication_progress(snapshot, other, primary)
+                    == ReplicationProgress::Replicating =>
+            {
                 return Ok((other, datadir));
             }
             Ok(_) => reasons.push(format!(
                 "{} does not replicate from the primary",
-                seen.pod_name(other)
+                snapshot.pod_name(other)
             )),
-            Err(why) => reasons.push(format!("{}: {why}", seen.pod_name(other))),
+            Err(why) => reasons.push(format!("{}: {why}", snapshot.pod_name(other))),
         }
     }
-    let logs = server(seen, primary).is_some_and(|server| server.binlog.enabled);
-    match disk(seen, primary).filter(|_| logs) {
+
+    let has_binlog =
+        responding_server(snapshot, primary).is_some_and(|server| server.binlog.is_enabled);
+    match member_files(snapshot, primary).filter(|_| has_binlog) {
         Some(disk) => Ok((primary, &disk.datadir)),
         None => {
             reasons.push(format!(
                 "{} does not respond, or has no binary log",
-                seen.pod_name(primary)
+                snapshot.pod_name(primary)
             ));
-            let summary = format!("no server of {} can be copied", seen.target.name);
-            Err(Refusal::new(&REPLICA_STAYS, summary)
-                .because(reasons)
-                .plugin(&format!("status {}", seen.target.name)))
+            let summary = format!("no server of {} can be copied", snapshot.target.name);
+            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .with_evidence(reasons)
+                .suggest_plugin(&format!("status {}", snapshot.target.name)))
         }
     }
 }
 
-impl Procedure for Renewed {
-    fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
-        decide(seen, self)
+impl Procedure for RebuildReplica {
+    fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+        decide_replica_rebuild(snapshot, self)
     }
 
-    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let (pod, primary) = (seen.pod_name(self.ordinal), seen.pod_name(self.primary));
-        Completion::new(format!(
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let pod = snapshot.pod_name(self.ordinal);
+        let primary = snapshot.pod_name(self.primary);
+        OperationSummary::new(format!(
             "{pod} has a new copy of the data, and replicates from {primary}."
         ))
     }
 
-    fn back(&self, seen: &Snapshot, _memo: &Memo, begun: &[Begun]) -> Decision {
-        back(seen, self, begun)
+    fn plan_abort(&self, snapshot: &Snapshot, _memo: &Memo, begun: &[StartedStep]) -> Decision {
+        plan_replica_rebuild_abort(snapshot, self, begun)
     }
 
-    fn notices(&mut self, seen: &Snapshot) {
-        self.labels.update(seen);
+    fn record_observations(&mut self, snapshot: &Snapshot) {
+        self.labels.update(snapshot);
     }
 
-    fn pod(&self) -> Option<Ordinal> {
+    fn target_ordinal(&self) -> Option<Ordinal> {
         Some(self.ordinal)
     }
 
-    fn learns(&mut self, act: &Action, _learned: &Learned, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, _learned: &ActionResults, _aborting: bool) {
         if matches!(
-            act,
-            Action::Copy { .. } | Action::Place { .. } | Action::Discard { .. }
+            action,
+            Action::CopyFromDonor { .. }
+                | Action::ReplaceDataWithCopy { .. }
+                | Action::DiscardDonorCopy { .. }
         ) {
-            self.copied = matches!(act, Action::Copy { .. });
-            self.placed = matches!(act, Action::Place { .. });
+            self.has_copy = matches!(action, Action::CopyFromDonor { .. });
+            self.is_data_replaced = matches!(action, Action::ReplaceDataWithCopy { .. });
         }
     }
 }
 
-fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
-    let ordinal = renewed.ordinal;
-    if renewed.placed && !is_held(seen, ordinal) {
-        return Ok(started(seen, renewed));
+fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Result<Decision, Why> {
+    let ordinal = rebuild.ordinal;
+    if rebuild.is_data_replaced && !has_parking_finalizer(snapshot, ordinal) {
+        return Ok(decide_after_restart(snapshot, rebuild));
     }
+
     // On a new volume there is no old data, and once the pod is parked no client reaches it.
-    if renewed.lost.is_empty()
-        && !is_parked(seen, ordinal)
-        && !renewed.placed
-        && let Some(refusal) = changed_roles_refusal(seen, renewed)
+    if rebuild.lost_claims.is_empty()
+        && !is_parked(snapshot, ordinal)
+        && !rebuild.is_data_replaced
+        && let Some(refusal) = changed_roles_refusal(snapshot, rebuild)
     {
         return Ok(Decision::Refuse(refusal));
     }
-    let mut steps = match new_volume(seen, renewed)? {
+
+    let mut steps = match replace_volume_steps(snapshot, rebuild)? {
         Ok(steps) => steps,
         Err(decision) => return Ok(decision),
     };
-    let mut notes: Vec<String> = volume::notes(seen, &renewed.lost).into_iter().collect();
+    let mut notes: Vec<String> = volume::reclaim_policy_note(snapshot, &rebuild.lost_claims)
+        .into_iter()
+        .collect();
     let mut losses = Vec::new();
-    if !renewed.placed {
-        let mut left = Vec::new();
-        if !renewed.copied {
-            let donor = match donor(seen, ordinal, renewed.primary) {
+
+    if !rebuild.is_data_replaced {
+        let mut copy_and_stop = Vec::new();
+        if !rebuild.has_copy {
+            let donor = match choose_donor(snapshot, ordinal, rebuild.primary) {
                 Ok((donor, _)) => donor,
-                Err(refusal) => return Ok(wait(refusal.summary, BACK)),
+                Err(refusal) => return Ok(wait_decision(refusal.summary, POD_RETURN_TIMEOUT)),
             };
-            left.extend(repoint_step(seen, renewed).filter(|_| donor == renewed.primary));
-            left.push(copy(seen, renewed, donor));
-            notes.splice(0..0, self::notes(seen, renewed, donor));
+            if donor == rebuild.primary {
+                copy_and_stop.extend(repoint_step(snapshot, rebuild));
+            }
+            copy_and_stop.push(copy_data_step(snapshot, rebuild, donor));
+            notes.splice(0..0, self::replica_rebuild_notes(snapshot, rebuild, donor));
         }
-        if !is_parked(seen, ordinal) {
-            // What the StatefulSet starts on an empty volume is no replica, and clients must not use it: it stops before the copy begins.
-            let at = if renewed.lost.is_empty() {
-                left.len()
+
+        if !is_parked(snapshot, ordinal) {
+            // What the StatefulSet starts on an empty volume is no replica, and clients must not
+            // use it: it stops before the copy begins.
+            let stop_index = if rebuild.lost_claims.is_empty() {
+                copy_and_stop.len()
             } else {
                 0
             };
             // No finalizer can be added to a pod that is being deleted: the next pod gets it.
-            let stopping =
-                pod(seen, ordinal).is_some_and(|pod| pod.deletion.is_some() && !pod.parked);
-            if steps.is_empty() && at == 0 && stopping {
-                return Ok(wait(
-                    format!("{} is stopping", seen.pod_name(ordinal)),
-                    BACK,
+            let is_stopping = member_pod(snapshot, ordinal)
+                .is_some_and(|pod| pod.deletion_timestamp.is_some() && !pod.has_parked_finalizer);
+            if steps.is_empty() && stop_index == 0 && is_stopping {
+                return Ok(wait_decision(
+                    format!("{} is stopping", snapshot.pod_name(ordinal)),
+                    POD_RETURN_TIMEOUT,
                 ));
             }
-            left.insert(at, park(seen, ordinal));
-            if renewed.lost.is_empty() && server(seen, renewed.primary).is_none() {
-                return Ok(wait(
-                    format!("{} does not respond", seen.pod_name(renewed.primary)),
-                    BACK,
+            copy_and_stop.insert(stop_index, park_pod_step(snapshot, ordinal));
+            if rebuild.lost_claims.is_empty()
+                && responding_server(snapshot, rebuild.primary).is_none()
+            {
+                return Ok(wait_decision(
+                    format!("{} does not respond", snapshot.pod_name(rebuild.primary)),
+                    POD_RETURN_TIMEOUT,
                 ));
             }
             // Until it stops, the replica may get transactions that were not accepted as a loss.
-            losses.extend(loss(seen, ordinal, renewed.primary).filter(|_| renewed.lost.is_empty()));
+            if rebuild.lost_claims.is_empty() {
+                losses.extend(replica_loss(snapshot, ordinal, rebuild.primary));
+            }
         }
-        steps.extend(left);
-        steps.push(place(seen, renewed));
+
+        steps.extend(copy_and_stop);
+        steps.push(replace_data_step(snapshot, rebuild));
     }
-    steps.push(start(
-        seen,
-        renewed,
+
+    steps.push(start_replica_step(
+        snapshot,
+        rebuild,
         "on the copy, and wait until it has caught up",
     ));
-    steps.extend(renewed.labels.forecast(seen, ordinal));
-    Ok(Decision::Go(Plan {
+    steps.extend(rebuild.labels.planned_step(snapshot, ordinal));
+    Ok(Decision::Proceed(Plan {
         steps,
         losses,
         notes,
@@ -486,228 +601,292 @@ fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
     }))
 }
 
-/// The steps that replace a lost volume. An error: what has to be done or waited for first.
-fn new_volume(seen: &Snapshot, renewed: &Renewed) -> Result<Result<Vec<Step>, Decision>, Why> {
-    let (ordinal, lost) = (renewed.ordinal, &renewed.lost);
-    let name = seen.pod_name(ordinal);
-    if lost.is_empty() || renewed.placed {
+/// The steps that replace a lost volume. The inner `Err` is a refusal, or a wait for something that
+/// must happen first.
+fn replace_volume_steps(
+    snapshot: &Snapshot,
+    rebuild: &RebuildReplica,
+) -> Result<Result<Vec<Step>, Decision>, Why> {
+    let ordinal = rebuild.ordinal;
+    let lost_claims = &rebuild.lost_claims;
+    let name = snapshot.pod_name(ordinal);
+    if lost_claims.is_empty() || rebuild.is_data_replaced {
         return Ok(Ok(Vec::new()));
     }
-    if let Some(refusal) = volume::came_back(seen, ordinal, lost)? {
+    if let Some(refusal) = volume::node_returned_refusal(snapshot, ordinal, lost_claims)? {
         return Ok(Err(Decision::Refuse(refusal)));
     }
-    let mut steps = volume::replace(seen, ordinal, lost)?;
-    let old = pod(seen, ordinal)
-        .filter(|pod| pod.deletion.is_none() && volume::is_new(seen, ordinal, lost).is_err());
-    if old.is_some() {
-        let act = Action::DeletePods {
+
+    let mut steps = volume::delete_lost_claims_steps(snapshot, ordinal, lost_claims)?;
+    let pod_on_old_volume = member_pod(snapshot, ordinal).filter(|pod| {
+        pod.deletion_timestamp.is_none()
+            && volume::ensure_claims_replaced(snapshot, ordinal, lost_claims).is_err()
+    });
+    if pod_on_old_volume.is_some() {
+        let action = Action::DeletePods {
             ordinals: vec![ordinal],
         };
         steps.push(
             Step::new(
                 format!("restart {name}"),
                 format!("delete the pod {name} of the lost node"),
-                act,
+                action,
             )
-            .without_return(),
+            .into_irreversible(),
         );
     }
     if !steps.is_empty() {
         return Ok(Ok(steps));
     }
-    if let Err(why) = volume::is_new(seen, ordinal, lost) {
-        return Ok(Err(wait(why, BACK)));
+
+    if let Err(why) = volume::ensure_claims_replaced(snapshot, ordinal, lost_claims) {
+        return Ok(Err(wait_decision(why, POD_RETURN_TIMEOUT)));
     }
-    Ok(match pod(seen, ordinal) {
-        None => Err(wait(format!("{name} has no pod yet"), BACK)),
-        Some(pod) => match &pod.unscheduled {
-            Some(why) => Err(wait(format!("{name} cannot be scheduled: {why}"), BACK)),
+    Ok(match member_pod(snapshot, ordinal) {
+        None => Err(wait_decision(
+            format!("{name} has no pod yet"),
+            POD_RETURN_TIMEOUT,
+        )),
+        Some(pod) => match &pod.unscheduled_reason {
+            Some(why) => Err(wait_decision(
+                format!("{name} cannot be scheduled: {why}"),
+                POD_RETURN_TIMEOUT,
+            )),
             None => Ok(steps),
         },
     })
 }
 
-fn park(seen: &Snapshot, ordinal: Ordinal) -> Step {
-    let pod = seen.pod_name(ordinal);
-    let say = format!(
+fn park_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
         "stop the server of {pod}, and keep the StatefulSet from starting it again meanwhile"
     );
-    Step::new(format!("stop {pod}"), say, Action::Park { ordinal })
+    Step::new(
+        format!("stop {pod}"),
+        description,
+        Action::StopAndHoldPod { ordinal },
+    )
 }
 
-/// Whether a finalizer keeps its Pod object.
-pub fn is_held(seen: &Snapshot, ordinal: Ordinal) -> bool {
-    pod(seen, ordinal).is_some_and(|pod| pod.parked)
+/// Whether the plugin's finalizer keeps the Pod object, so that the StatefulSet creates no new pod.
+pub fn has_parking_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    member_pod(snapshot, ordinal).is_some_and(|pod| pod.has_parked_finalizer)
 }
 
-/// The same, and its server has ended.
-fn is_parked(seen: &Snapshot, ordinal: Ordinal) -> bool {
-    pod(seen, ordinal).is_some_and(|pod| pod.is_parked(&seen.objects.stateful_set.layout.container))
+/// Whether the plugin's finalizer keeps the Pod object, and the server in it has exited.
+fn is_parked(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    member_pod(snapshot, ordinal)
+        .is_some_and(|pod| pod.is_parked(&snapshot.objects.stateful_set.layout.server_container))
 }
 
-fn copy(seen: &Snapshot, renewed: &Renewed, donor: Ordinal) -> Step {
-    let (pod, source) = (seen.pod_name(renewed.ordinal), seen.pod_name(donor));
-    let place = if renewed.lost.is_empty() {
+fn copy_data_step(snapshot: &Snapshot, rebuild: &RebuildReplica, donor: Ordinal) -> Step {
+    let pod = snapshot.pod_name(rebuild.ordinal);
+    let source = snapshot.pod_name(donor);
+    let volume_kind = if rebuild.lost_claims.is_empty() {
         "volume"
     } else {
         "new volume"
     };
-    let say = format!(
-        "copy the data of {source} with mariadb-backup to the {place} of {pod}, beside the existing data"
+    let description = format!(
+        "copy the data of {source} with mariadb-backup to the {volume_kind} of {pod}, beside the existing data"
     );
-    let (datadir, mark) = (renewed.datadir.clone(), renewed.mark.clone());
+    let datadir = rebuild.datadir.clone();
+    let operation_marker = rebuild.copy_id.clone();
+
     Step::new(
         format!("copy to {pod}"),
-        say,
-        Action::Copy {
-            ordinal: renewed.ordinal,
+        description,
+        Action::CopyFromDonor {
+            ordinal: rebuild.ordinal,
             donor,
             datadir,
-            mark,
+            operation_marker,
         },
     )
 }
 
-fn place(seen: &Snapshot, renewed: &Renewed) -> Step {
-    let pod = seen.pod_name(renewed.ordinal);
-    let old = if renewed.lost.is_empty() {
+fn replace_data_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Step {
+    let pod = snapshot.pod_name(rebuild.ordinal);
+    let replaced_data = if rebuild.lost_claims.is_empty() {
         "old data"
     } else {
         "empty database"
     };
-    let say = format!("replace the {old} of {pod} by the copy");
-    let (datadir, mark) = (renewed.datadir.clone(), renewed.mark.clone());
-    let act = Action::Place {
-        ordinal: renewed.ordinal,
+    let description = format!("replace the {replaced_data} of {pod} by the copy");
+
+    let datadir = rebuild.datadir.clone();
+    let operation_marker = rebuild.copy_id.clone();
+    let action = Action::ReplaceDataWithCopy {
+        ordinal: rebuild.ordinal,
         datadir,
-        mark,
+        operation_marker,
     };
-    Step::new(format!("replace the data of {pod}"), say, act).without_return()
+    Step::new(format!("replace the data of {pod}"), description, action).into_irreversible()
 }
 
-fn start(seen: &Snapshot, renewed: &Renewed, how: &str) -> Step {
-    let pod = seen.pod_name(renewed.ordinal);
+fn start_replica_step(snapshot: &Snapshot, rebuild: &RebuildReplica, detail: &str) -> Step {
+    let pod = snapshot.pod_name(rebuild.ordinal);
     Step::new(
         format!("start {pod}"),
-        format!("let the StatefulSet start {pod} {how}"),
-        Action::Unpark {
-            ordinal: renewed.ordinal,
+        format!("let the StatefulSet start {pod} {detail}"),
+        Action::ReleaseHeldPod {
+            ordinal: rebuild.ordinal,
         },
     )
 }
 
-/// Makes the new server a replica, whatever the copy and its configuration say.
-fn started(seen: &Snapshot, renewed: &Renewed) -> Decision {
-    let (ordinal, primary) = (renewed.ordinal, renewed.primary);
-    let pod = seen.pod_name(ordinal);
-    let Some(replica) = server(seen, ordinal) else {
-        return wait(format!("{pod} is starting"), BACK);
+/// Makes the restarted server a replica, regardless of what the copy and its configuration say.
+fn decide_after_restart(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Decision {
+    let ordinal = rebuild.ordinal;
+    let primary = rebuild.primary;
+    let pod = snapshot.pod_name(ordinal);
+    let Some(replica) = responding_server(snapshot, ordinal) else {
+        return wait_decision(format!("{pod} is starting"), POD_RETURN_TIMEOUT);
     };
-    let unasked = |step: Step| {
-        Decision::Go(Plan {
+
+    let run_unconfirmed = |step: Step| {
+        Decision::Proceed(Plan {
             steps: vec![Step {
-                unasked: true,
+                skips_confirmation: true,
                 ..step
             }],
             ..Plan::default()
         })
     };
+
     if !replica.read_only {
-        let say = format!(
+        let description = format!(
             "make {pod} read-only: it is a replica, but its configuration does not set read_only"
         );
-        return unasked(Step::new(
+        return run_unconfirmed(Step::new(
             format!("close {pod}"),
-            say,
+            description,
             Action::MakeReadOnly { ordinal },
         ));
     }
-    match following(seen, ordinal, primary) {
-        Following::No => {
+
+    match replication_progress(snapshot, ordinal, primary) {
+        ReplicationProgress::NotStarted => {
             let primary_move = PrimaryMove {
-                promoting: true,
+                has_begun_promotion: true,
                 ..PrimaryMove::new(ordinal, primary)
             };
-            unasked(primary_move.follow(seen, vec![ordinal]))
+            run_unconfirmed(primary_move.repoint_replicas_step(snapshot, vec![ordinal]))
         }
-        Following::Waits(why) => wait(why, BACK),
-        Following::Yes => match keeps_up(seen, ordinal, LAG) {
-            Err(why) => wait(why, BACK),
-            // Only now may Services send clients to it.
-            Ok(()) => Decision::Done.then(renewed.labels.corrections(seen)),
-        },
+        ReplicationProgress::Pending(why) => wait_decision(why, POD_RETURN_TIMEOUT),
+        ReplicationProgress::Replicating => {
+            match verify_lag_within(snapshot, ordinal, MAX_LAG_SECONDS) {
+                Err(why) => wait_decision(why, POD_RETURN_TIMEOUT),
+                // Only now may Services send clients to it.
+                Ok(()) => {
+                    Decision::Done.with_steps_appended(rebuild.labels.correction_steps(snapshot))
+                }
+            }
+        }
     }
 }
 
-/// The abort. As long as the old data exists, the copy is deleted and the old server starts again.
-fn back(seen: &Snapshot, renewed: &Renewed, steps: &[Begun]) -> Decision {
-    let begun = |is: fn(&Action) -> bool| steps.iter().any(|step| is(&step.act));
-    if renewed.placed || begun(|act| matches!(act, Action::Place { .. })) {
-        return decide(seen, renewed).unwrap_or_else(|why| wait(why.to_string(), BACK));
-    }
-    let mut steps = Vec::new();
-    if begun(|act| matches!(act, Action::Copy { .. }))
-        && !begun(|act| matches!(act, Action::Discard { .. }))
-        || renewed.copied
+/// The next step of an abort. While the old data exists, the copy is deleted and the old server
+/// starts again.
+fn plan_replica_rebuild_abort(
+    snapshot: &Snapshot,
+    rebuild: &RebuildReplica,
+    begun_steps: &[StartedStep],
+) -> Decision {
+    let has_begun = |matches_action: fn(&Action) -> bool| {
+        begun_steps.iter().any(|step| matches_action(&step.action))
+    };
+    if rebuild.is_data_replaced
+        || has_begun(|action| matches!(action, Action::ReplaceDataWithCopy { .. }))
     {
-        let (pod, datadir) = (seen.pod_name(renewed.ordinal), renewed.datadir.clone());
-        let act = Action::Discard {
-            ordinal: renewed.ordinal,
+        return decide_replica_rebuild(snapshot, rebuild)
+            .unwrap_or_else(|why| wait_decision(why.to_string(), POD_RETURN_TIMEOUT));
+    }
+
+    let mut steps = Vec::new();
+    if has_begun(|action| matches!(action, Action::CopyFromDonor { .. }))
+        && !has_begun(|action| matches!(action, Action::DiscardDonorCopy { .. }))
+        || rebuild.has_copy
+    {
+        let pod = snapshot.pod_name(rebuild.ordinal);
+        let datadir = rebuild.datadir.clone();
+        let action = Action::DiscardDonorCopy {
+            ordinal: rebuild.ordinal,
             datadir,
         };
         steps.push(Step::new(
             format!("delete the copy of {pod}"),
             format!("delete the copy beside the data of {pod}"),
-            act,
+            action,
         ));
     }
-    if is_held(seen, renewed.ordinal) {
-        steps.push(start(seen, renewed, "again, on its old data"));
+    if has_parking_finalizer(snapshot, rebuild.ordinal) {
+        steps.push(start_replica_step(
+            snapshot,
+            rebuild,
+            "again, on its old data",
+        ));
     }
+
     if steps.is_empty() {
-        renewed.labels.plan_abort(seen).unwrap_or(Decision::Done)
+        rebuild
+            .labels
+            .plan_abort(snapshot)
+            .unwrap_or(Decision::Done)
     } else {
-        Decision::Go(Plan {
+        Decision::Proceed(Plan {
             steps,
             ..Plan::default()
         })
     }
 }
 
-fn notes(seen: &Snapshot, renewed: &Renewed, donor: Ordinal) -> Vec<String> {
-    let (pod, source) = (seen.pod_name(renewed.ordinal), seen.pod_name(donor));
-    let needed = needed(seen, donor);
-    let size = needed.map_or_else(String::new, |bytes| {
+fn replica_rebuild_notes(
+    snapshot: &Snapshot,
+    rebuild: &RebuildReplica,
+    donor: Ordinal,
+) -> Vec<String> {
+    let pod = snapshot.pod_name(rebuild.ordinal);
+    let source = snapshot.pod_name(donor);
+    let needed_bytes = bytes_needed_for_copy(snapshot, donor);
+    let size = needed_bytes.map_or_else(String::new, |bytes| {
         format!(" (at most {} MiB)", bytes >> 20)
     });
-    let from = format!(
+    let source_note = format!(
         "The data is copied from {source}{size}, which stays in service. The copy goes from pod to pod unencrypted."
     );
-    if !renewed.lost.is_empty() {
-        return vec![from];
+    if !rebuild.lost_claims.is_empty() {
+        return vec![source_note];
     }
-    let is_known = needed.is_some() && disk(seen, renewed.ordinal).is_some();
-    let room = format!(
+
+    let is_space_known =
+        needed_bytes.is_some() && member_files(snapshot, rebuild.ordinal).is_some();
+    let space_note = format!(
         "It is unknown whether the volume of {pod} has room for the copy beside the old data."
     );
-    let special = server(seen, renewed.ordinal)
-        .filter(|own| !own.channels.is_empty())
-        .and_then(incomplete);
-    let special = special.map(|what| {
+    let special_setup = responding_server(snapshot, rebuild.ordinal)
+        .filter(|replica| !replica.channels.is_empty())
+        .and_then(why_data_may_differ);
+    let setup_note = special_setup.map(|what| {
         format!(
             "{pod} {what}. Unless its configuration sets that, set it up again after the rebuild."
         )
     });
-    let archive = manager::binary_log_archive(seen).map(|archive| {
+    let archive_note = manager::binary_log_archive(snapshot).map(|archive_note| {
         format!(
             "The binary logs of {pod} begin at 1 again. If it was the primary before and becomes it again, mariadb-operator skips \
-             the numbers that are in PointInTimeRecovery {archive} already: begin a new archive then (`kubectl mariadb explain MDB606`)."
+             the numbers that are in PointInTimeRecovery {archive_note} already: begin a new archive then (`kubectl mariadb explain MDB606`)."
         )
     });
-    [format!("{from} {pod} stops when the copy is complete.")]
-        .into_iter()
-        .chain((!is_known).then_some(room))
-        .chain(special)
-        .chain(archive)
-        .collect()
+
+    let mut all_notes = vec![format!(
+        "{source_note} {pod} stops when the copy is complete."
+    )];
+    if !is_space_known {
+        all_notes.push(space_note);
+    }
+    all_notes.extend(setup_note);
+    all_notes.extend(archive_note);
+    all_notes
 }

@@ -1,12 +1,12 @@
 use uuid::Uuid;
 
 use super::RebuildRequest;
-use crate::decide::operation::action::Action;
-use crate::decide::operation::beginning::Beginning;
-use crate::decide::operation::gates::JOIN;
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::plan::{Decision, Loss, Plan};
-use crate::decide::operation::testing::{self, New};
+use crate::decide::operation::checks::gates::JOIN_TIMEOUT;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::{Decision, LossToken, Plan};
+use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::disk::StateFile;
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
@@ -14,27 +14,31 @@ use crate::model::kubernetes::{NodeReady, PodManagement};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    cut_off, files_of, galera_of, healthy_galera, healthy_replication, moment, noon,
-    operated_replication, server_of, silence, split_brain, view_of, zero_uuid,
+    galera_state_mut, healthy_galera, healthy_replication, make_unresponsive, member_files_mut,
+    noon, operator_managed_replication, operator_view_mut, partitioned_galera, recorded_galera,
+    server_report_mut, split_brain_galera, zero_uuid_galera,
 };
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
-fn asked(ordinal: u32) -> RebuildRequest {
+fn rebuild_request(ordinal: u32) -> RebuildRequest {
     RebuildRequest {
         ordinal: Ordinal(ordinal),
-        new_volume: false,
-        accepted: None,
+        needs_new_volume: false,
+        accepted_loss: None,
     }
 }
 
-fn begun(asked: &RebuildRequest, seen: &Snapshot) -> Result<New, String> {
-    let begun = testing::begun(&Intent::Rebuild(asked.clone()), seen);
-    begun.map_err(|why| why.map_or_else(|why| why, |refusal| refusal.rule.code.to_owned()))
+fn try_begin_rebuild(
+    request: &RebuildRequest,
+    snapshot: &Snapshot,
+) -> Result<NewOperation, String> {
+    let result = testing::try_begin_operation(&Intent::Rebuild(request.clone()), snapshot);
+    result.map_err(|why| why.map_or_else(|why| why, |refusal| refusal.rule.code.to_owned()))
 }
 
-fn plan(seen: &Snapshot, memo: &New) -> Result<Plan, String> {
-    match memo.next(seen) {
-        Ok(Decision::Go(plan)) => Ok(plan),
+fn next_plan(snapshot: &Snapshot, operation: &NewOperation) -> Result<Plan, String> {
+    match operation.decide_next(snapshot) {
+        Ok(Decision::Proceed(plan)) => Ok(plan),
         Ok(Decision::Refuse(refusal)) => Err(refusal.rule.code.to_owned()),
         Ok(Decision::Wait { why, .. }) => Err(why),
         Ok(Decision::Done) => Err("done".to_owned()),
@@ -42,97 +46,107 @@ fn plan(seen: &Snapshot, memo: &New) -> Result<Plan, String> {
     }
 }
 
-fn ids(plan: &Plan) -> Vec<&str> {
+fn step_ids(plan: &Plan) -> Vec<&str> {
     plan.steps.iter().map(|step| step.id.as_str()).collect()
 }
 
-/// Its operator must not work on the replica at the same time.
+/// The operator must not work on the replica at the same time.
 #[test]
 fn a_replica_of_an_operator_is_rebuilt_unless_the_operator_does_it() {
-    let refused = |seen: &Snapshot, asked: &RebuildRequest| match testing::begun(
-        &Intent::Rebuild(asked.clone()),
-        seen,
-    ) {
-        Err(Ok(refusal)) => format!("{:?}", refusal.by_hand),
-        Err(Err(why)) => panic!("{why}"),
-        Ok(_) => String::new(),
-    };
-    let mut seen = operated_replication();
-    assert_eq!(refused(&seen, &asked(2)), "");
+    let suggested_commands =
+        |snapshot: &Snapshot, request: &RebuildRequest| match testing::try_begin_operation(
+            &Intent::Rebuild(request.clone()),
+            snapshot,
+        ) {
+            Err(Ok(refusal)) => format!("{:?}", refusal.suggested_commands),
+            Err(Err(why)) => panic!("{why}"),
+            Ok(_) => String::new(),
+        };
+
+    let mut snapshot = operator_managed_replication();
+    assert_eq!(suggested_commands(&snapshot, &rebuild_request(2)), "");
     assert!(
-        refused(
-            &seen,
+        suggested_commands(
+            &snapshot,
             &RebuildRequest {
-                new_volume: true,
-                ..asked(2)
+                needs_new_volume: true,
+                ..rebuild_request(2)
             }
         )
         .contains("recovery")
     );
-    view_of(&mut seen).spec.recovers_replicas = true;
-    assert!(refused(&seen, &asked(2)).contains(r#"["suspend", "db"]"#));
-    view_of(&mut seen).spec.suspended = true;
-    assert_eq!(refused(&seen, &asked(2)), "");
-    let mut moving = operated_replication();
-    view_of(&mut moving).spec.primary_index = Some(Ordinal(1));
-    let ways = refused(&moving, &asked(2));
+
+    operator_view_mut(&mut snapshot).spec.recovers_replicas = true;
+    assert!(suggested_commands(&snapshot, &rebuild_request(2)).contains(r#"["suspend", "db"]"#));
+    operator_view_mut(&mut snapshot).spec.is_suspended = true;
+    assert_eq!(suggested_commands(&snapshot, &rebuild_request(2)), "");
+
+    let mut moving = operator_managed_replication();
+    operator_view_mut(&mut moving).spec.primary_index = Some(Ordinal(1));
+    let commands = suggested_commands(&moving, &rebuild_request(2));
     assert!(
-        ways.contains(r#""--execute", "SET GLOBAL read_only = OFF"]"#),
-        "{ways}"
+        commands.contains(r#""--execute", "SET GLOBAL read_only = OFF"]"#),
+        "{commands}"
     );
 }
 
 #[test]
-fn no_pod_beside_the_member_marks_a_volume_that_one_pod_alone_may_use() {
-    let mut seen = zombie();
-    let Fact::Known(claims) = &mut seen.objects.claims else {
+fn a_read_write_once_pod_volume_is_not_marked_while_its_pod_exists() {
+    let mut snapshot = with_inconsistent_member();
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("known")
     };
     claims[2].access_modes = vec!["ReadWriteOncePod".to_owned()];
-    assert_eq!(begun(&asked(2), &seen), Err("MDB744".to_owned()));
-    seen.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+    assert_eq!(
+        try_begin_rebuild(&rebuild_request(2), &snapshot),
+        Err("MDB744".to_owned())
+    );
+
+    snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
     assert_ne!(
-        begun(&asked(2), &seen).err().as_deref(),
+        try_begin_rebuild(&rebuild_request(2), &snapshot)
+            .err()
+            .as_deref(),
         Some("MDB744"),
         "no pod uses it"
     );
 }
 
 /// db-2 has left its group for good, and its server still runs.
-fn zombie() -> Snapshot {
-    let mut seen = healthy_galera();
-    let gone = galera_of(&mut seen, 2).status.gcomm_uuid;
-    let status = &mut galera_of(&mut seen, 2).status;
+fn with_inconsistent_member() -> Snapshot {
+    let mut snapshot = healthy_galera();
+    let gone = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
+    let status = &mut galera_state_mut(&mut snapshot, 2).status;
     (status.cluster_status, status.local_state) =
         (ClusterStatus::Disconnected, LocalState::Inconsistent);
     (
-        status.ready,
-        status.connected,
+        status.is_ready,
+        status.is_connected,
         status.gcomm_uuid,
         status.evs_state,
     ) = (false, false, None, None);
     for ordinal in 0..2 {
-        galera_of(&mut seen, ordinal)
+        galera_state_mut(&mut snapshot, ordinal)
             .view
             .retain(|row| Some(row.uuid) != gone);
     }
-    seen
+    snapshot
 }
 
-/// As the reset leaves it: marked, and the old server still running.
-fn marked(seen: &mut Snapshot, memo: &mut New) {
-    files_of(seen, 2).grastate = StateFile::Parsed(Grastate::distrusted());
-    memo.rebuild().reset = true;
+/// Puts db-2 into the state after the reset: its data is marked, and the old server still runs.
+fn mark_member_data(snapshot: &mut Snapshot, operation: &mut NewOperation) {
+    member_files_mut(snapshot, 2).grastate = StateFile::Parsed(Grastate::distrusted());
+    operation.rebuild().is_position_reset = true;
 }
 
 #[test]
 fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
-    for mut seen in [healthy_galera(), zombie()] {
-        let mut memo = begun(&asked(2), &seen).unwrap();
-        let first = plan(&seen, &memo).unwrap();
-        assert_eq!(ids(&first), ["mark db-2", "restart db-2"]);
+    for mut snapshot in [healthy_galera(), with_inconsistent_member()] {
+        let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
+        let first = next_plan(&snapshot, &operation).unwrap();
+        assert_eq!(step_ids(&first), ["mark db-2", "restart db-2"]);
         assert!(
-            first.losses.is_empty() && first.steps.iter().all(|step| step.no_return),
+            first.losses.is_empty() && first.steps.iter().all(|step| step.is_irreversible),
             "{first:?}"
         );
         assert!(
@@ -140,46 +154,62 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
             "{:?}",
             first.notes
         );
-        marked(&mut seen, &mut memo);
+
+        mark_member_data(&mut snapshot, &mut operation);
         assert_eq!(
-            ids(&plan(&seen, &memo).unwrap()),
+            step_ids(&next_plan(&snapshot, &operation).unwrap()),
             ["restart db-2"],
             "it is as Synced as before, with the old data"
         );
-        let pod = seen
+
+        let pod = snapshot
             .members
             .get_mut(&Ordinal(2))
             .unwrap()
             .pod
             .as_mut()
             .unwrap();
-        pod.deletion = Some(noon());
-        assert_eq!(plan(&seen, &memo), Err("db-2 is stopping".to_owned()));
-        seen.members.get_mut(&Ordinal(2)).unwrap().pod = None;
-        assert_eq!(plan(&seen, &memo), Err("db-2 has no pod yet".to_owned()));
-        let mut back = healthy_galera();
-        back.members
+        pod.deletion_timestamp = Some(noon());
+        assert_eq!(
+            next_plan(&snapshot, &operation),
+            Err("db-2 is stopping".to_owned())
+        );
+        snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+        assert_eq!(
+            next_plan(&snapshot, &operation),
+            Err("db-2 has no pod yet".to_owned())
+        );
+
+        let mut rejoined = healthy_galera();
+        rejoined
+            .members
             .get_mut(&Ordinal(2))
             .unwrap()
             .pod
             .as_mut()
             .unwrap()
             .uid = "another".to_owned();
-        assert_eq!(plan(&back, &memo), Err("done".to_owned()));
-        let status = &mut galera_of(&mut back, 2).status;
+        assert_eq!(next_plan(&rejoined, &operation), Err("done".to_owned()));
+
+        let status = &mut galera_state_mut(&mut rejoined, 2).status;
         (status.local_state, status.state_comment) = (LocalState::Joined, "Joined".to_owned());
-        assert_eq!(plan(&back, &memo), Err("db-2 is Joined".to_owned()));
+        assert_eq!(
+            next_plan(&rejoined, &operation),
+            Err("db-2 is Joined".to_owned())
+        );
     }
 }
 
 /// Seen on 10.11: db-1 has noticed that the crashed member is gone, and db-0 has not yet.
 #[test]
-fn views_of_two_moments_are_not_two_components() {
-    let mut seen = zombie();
-    let stale = galera_of(&mut healthy_galera(), 0).view.clone();
-    galera_of(&mut seen, 0).view = stale;
+fn views_from_different_moments_are_not_two_components() {
+    let mut snapshot = with_inconsistent_member();
+    let stale = galera_state_mut(&mut healthy_galera(), 0).view.clone();
+    galera_state_mut(&mut snapshot, 0).view = stale;
     assert_eq!(
-        begun(&asked(2), &seen).err().as_deref(),
+        try_begin_rebuild(&rebuild_request(2), &snapshot)
+            .err()
+            .as_deref(),
         Some("MDB727"),
         "it passes, and is checked again"
     );
@@ -188,55 +218,66 @@ fn views_of_two_moments_are_not_two_components() {
 #[test]
 fn a_crashing_server_that_cannot_be_asked_for_a_moment_is_waited_for() {
     let starting = |restarts: u32| {
-        let mut seen = zombie();
-        let member = seen.members.get_mut(&Ordinal(2)).unwrap();
+        let mut snapshot = with_inconsistent_member();
+        let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
         let container = &mut member.pod.as_mut().unwrap().containers[0];
-        (container.restarts, container.ready) = (restarts, false);
+        (container.restart_count, container.is_ready) = (restarts, false);
         let why = || Why::Failed("container not found".to_owned());
         (member.server, member.files) = (Fact::Unknown(why()), Fact::Unknown(why()));
-        Intent::Rebuild(asked(2)).begin(&seen, &testing::UNMANAGED, None)
+        Intent::Rebuild(rebuild_request(2)).decide_begin(
+            &snapshot,
+            &testing::NO_OTHER_CONTROLLERS,
+            None,
+        )
     };
-    assert!(matches!(starting(3), Ok(Beginning::Wait { .. })));
+
+    assert!(matches!(starting(3), Ok(BeginDecision::Wait { .. })));
     assert!(starting(0).is_err(), "it may be in a component of its own");
 }
 
-/// With `OrderedReady`, Kubernetes creates no pod above one that is not Ready (safety B1), so a marked member would not return.
+/// With `OrderedReady`, Kubernetes creates no pod above one that is not Ready (safety B1), so a
+/// marked member would not return.
 #[test]
-fn a_member_that_would_get_no_pod_is_not_begun_with() {
+fn a_member_that_would_get_no_new_pod_is_refused() {
     let unready = |pods: PodManagement| {
-        let mut seen = zombie();
-        seen.objects.stateful_set.pod_management = pods;
-        seen.members
+        let mut snapshot = with_inconsistent_member();
+        snapshot.objects.stateful_set.pod_management = pods;
+        snapshot
+            .members
             .get_mut(&Ordinal(1))
             .unwrap()
             .pod
             .as_mut()
             .unwrap()
-            .ready = false;
-        seen
+            .is_ready = false;
+        snapshot
     };
+
     assert_eq!(
-        begun(&asked(2), &unready(PodManagement::OrderedReady))
+        try_begin_rebuild(&rebuild_request(2), &unready(PodManagement::OrderedReady))
             .err()
             .as_deref(),
         Some("MDB727")
     );
-    let mut memo = begun(&asked(2), &unready(PodManagement::Parallel)).unwrap();
+    let mut operation =
+        try_begin_rebuild(&rebuild_request(2), &unready(PodManagement::Parallel)).unwrap();
+
     // The pod stops being Ready after the operation has begun.
-    let mut seen = unready(PodManagement::OrderedReady);
-    marked(&mut seen, &mut memo);
+    let mut snapshot = unready(PodManagement::OrderedReady);
+    mark_member_data(&mut snapshot, &mut operation);
     assert!(
-        plan(&seen, &memo)
+        next_plan(&snapshot, &operation)
             .unwrap_err()
             .contains("db-1 is not Ready")
     );
-    let Ok(Decision::Wait { limit, .. }) = memo.next(&seen) else {
+    let Ok(Decision::Wait { limit, .. }) = operation.decide_next(&snapshot) else {
         panic!("no wait")
     };
-    assert_eq!(limit, JOIN, "marked data is in no hurry");
-    seen.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+    assert_eq!(limit, JOIN_TIMEOUT, "marked data is in no hurry");
+
+    snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
     assert!(
-        plan(&seen, &memo)
+        next_plan(&snapshot, &operation)
             .unwrap_err()
             .starts_with("db-2 has no pod yet: db-1 is not Ready")
     );
@@ -246,33 +287,39 @@ fn a_member_that_would_get_no_pod_is_not_begun_with() {
 #[test]
 fn a_backlog_counts_until_the_first_step_and_no_longer() {
     let busy = |queue: u64| {
-        let mut seen = healthy_galera();
-        let status = &mut galera_of(&mut seen, 1).status;
-        (status.recv_queue, status.flow_control.active) = (queue, true);
-        seen
+        let mut snapshot = healthy_galera();
+        let status = &mut galera_state_mut(&mut snapshot, 1).status;
+        (status.recv_queue, status.flow_control.is_active) = (queue, true);
+        snapshot
     };
+
     assert_eq!(
-        begun(&asked(2), &busy(65)).err().as_deref(),
+        try_begin_rebuild(&rebuild_request(2), &busy(65))
+            .err()
+            .as_deref(),
         Some("MDB727"),
         "db-1 does not keep up"
     );
-    let mut memo = begun(&asked(2), &busy(64)).unwrap();
+
+    let mut operation = try_begin_rebuild(&rebuild_request(2), &busy(64)).unwrap();
     assert_eq!(
-        ids(&plan(&busy(137), &memo).unwrap()),
+        step_ids(&next_plan(&busy(137), &operation).unwrap()),
         ["mark db-2", "restart db-2"]
     );
-    let mut seen = busy(500);
-    marked(&mut seen, &mut memo);
+
+    let mut snapshot = busy(500);
+    mark_member_data(&mut snapshot, &mut operation);
     assert_eq!(
-        ids(&plan(&seen, &memo).unwrap()),
+        step_ids(&next_plan(&snapshot, &operation).unwrap()),
         ["restart db-2"],
         "marked data does not wait for a quiet moment"
     );
+
     // That two members must not be unavailable at once does not depend on load (safety D1).
-    let status = &mut galera_of(&mut seen, 1).status;
+    let status = &mut galera_state_mut(&mut snapshot, 1).status;
     (status.local_state, status.state_comment) = (LocalState::Joining, "Joining".to_owned());
     assert!(
-        plan(&seen, &memo)
+        next_plan(&snapshot, &operation)
             .unwrap_err()
             .contains("db-1 is not Synced (Joining)")
     );
@@ -280,23 +327,27 @@ fn a_backlog_counts_until_the_first_step_and_no_longer() {
 
 #[test]
 fn a_server_that_was_quicker_than_the_mark_is_restarted_once_more() {
-    let mut seen = healthy_galera();
-    let mut memo = begun(&asked(2), &seen).unwrap();
-    marked(&mut seen, &mut memo);
-    seen.members
+    let mut snapshot = healthy_galera();
+    let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
+    mark_member_data(&mut snapshot, &mut operation);
+    snapshot
+        .members
         .get_mut(&Ordinal(2))
         .unwrap()
         .pod
         .as_mut()
         .unwrap()
         .uid = "another".to_owned();
-    assert_eq!(ids(&plan(&seen, &memo).unwrap()), ["restart db-2"]);
+    assert_eq!(
+        step_ids(&next_plan(&snapshot, &operation).unwrap()),
+        ["restart db-2"]
+    );
 }
 
 #[test]
 fn files_that_cannot_be_read_by_exec_are_read_first() {
-    let mut seen = zombie();
-    let member = seen.members.get_mut(&Ordinal(2)).unwrap();
+    let mut snapshot = with_inconsistent_member();
+    let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
     member.pod.as_mut().unwrap().containers[0].state =
         crate::model::kubernetes::ContainerState::Waiting {
             reason: "CrashLoopBackOff".to_owned(),
@@ -306,17 +357,23 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
         Fact::Unknown(Why::NotRunning("it crashes".to_owned())),
         Fact::Unknown(Why::NotRunning("it crashes".to_owned())),
     );
-    let mut memo = begun(&asked(2), &seen).unwrap();
+
+    let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
     assert_eq!(
-        ids(&plan(&seen, &memo).unwrap()),
+        step_ids(&next_plan(&snapshot, &operation).unwrap()),
         ["read the state files of db-2", "mark db-2", "restart db-2"]
     );
-    let mut read = files_of(&mut healthy_galera(), 2).clone();
-    memo.recovery.files.insert(Ordinal(2), read.clone());
+
+    let mut read = member_files_mut(&mut healthy_galera(), 2).clone();
+    operation
+        .recovery
+        .data_directories
+        .insert(Ordinal(2), read.clone());
     assert_eq!(
-        ids(&plan(&seen, &memo).unwrap()),
+        step_ids(&next_plan(&snapshot, &operation).unwrap()),
         ["mark db-2", "restart db-2"]
     );
+
     // The files may show data that no other member has.
     let foreign = Grastate {
         uuid: Uuid::from_u128(7),
@@ -324,55 +381,57 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
         ..Grastate::distrusted()
     };
     (read.grastate, read.gvwstate) = (StateFile::Parsed(foreign), StateFile::Absent);
-    memo.recovery.files.insert(Ordinal(2), read);
-    assert_eq!(plan(&seen, &memo), Err("MDB728".to_owned()));
-    memo.rebuild().accepted = Some(Loss(
+    operation.recovery.data_directories.insert(Ordinal(2), read);
+    assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
+
+    operation.rebuild().accepted_loss = Some(LossToken(
         "db-2:00000000-0000-0000-0000-000000000007:5".to_owned(),
     ));
-    assert_eq!(plan(&seen, &memo).unwrap().losses.len(), 1);
+    assert_eq!(next_plan(&snapshot, &operation).unwrap().losses.len(), 1);
 }
 
 #[test]
-fn the_last_good_copy_and_an_unclear_rest_are_refused() {
+fn a_rebuild_is_refused_without_a_certain_donor() {
     let alone = || {
-        let mut seen = zombie();
+        let mut snapshot = with_inconsistent_member();
         for ordinal in 0..2 {
-            let status = &mut galera_of(&mut seen, ordinal).status;
+            let status = &mut galera_state_mut(&mut snapshot, ordinal).status;
             (status.cluster_status, status.local_state) =
                 (ClusterStatus::Disconnected, LocalState::Initialized);
         }
-        seen
+        snapshot
     };
     let without_donor = || {
-        let mut seen = zombie();
-        galera_of(&mut seen, 0).status.local_state = LocalState::DonorDesynced;
-        galera_of(&mut seen, 1).status.local_state = LocalState::DonorDesynced;
-        seen
+        let mut snapshot = with_inconsistent_member();
+        galera_state_mut(&mut snapshot, 0).status.local_state = LocalState::DonorDesynced;
+        galera_state_mut(&mut snapshot, 1).status.local_state = LocalState::DonorDesynced;
+        snapshot
     };
-    let one_gives = || {
-        let mut seen = zombie();
-        galera_of(&mut seen, 0).status.local_state = LocalState::DonorDesynced;
-        seen
+    let one_is_donor = || {
+        let mut snapshot = with_inconsistent_member();
+        galera_state_mut(&mut snapshot, 0).status.local_state = LocalState::DonorDesynced;
+        snapshot
     };
     let another_away = || {
-        let mut seen = zombie();
-        silence(&mut seen, 1);
-        seen
+        let mut snapshot = with_inconsistent_member();
+        make_unresponsive(&mut snapshot, 1);
+        snapshot
     };
-    for (name, seen, of, code) in [
+
+    for (name, snapshot, ordinal, code) in [
         ("no other member is primary", alone(), 2, "MDB726"),
         (
             "the winner of a split brain is not seen as one",
-            split_brain(),
+            split_brain_galera(),
             0,
             "MDB726",
         ),
-        ("no history", zero_uuid(), 2, "MDB726"),
+        ("no history", zero_uuid_galera(), 2, "MDB726"),
         ("no other member is Synced", without_donor(), 2, "MDB726"),
-        ("a transfer is under way", one_gives(), 2, "MDB727"),
+        ("a transfer is under way", one_is_donor(), 2, "MDB727"),
         (
             "one that is needed while another is away",
-            zombie(),
+            with_inconsistent_member(),
             0,
             "MDB727",
         ),
@@ -385,23 +444,29 @@ fn the_last_good_copy_and_an_unclear_rest_are_refused() {
         ("no member", healthy_galera(), 7, "MDB710"),
     ] {
         assert_eq!(
-            begun(&asked(of), &seen).err().as_deref(),
+            try_begin_rebuild(&rebuild_request(ordinal), &snapshot)
+                .err()
+                .as_deref(),
             Some(code),
             "{name}"
         );
     }
-    let unknown = begun(&asked(2), &another_away()).unwrap_err();
+
+    let unknown = try_begin_rebuild(&rebuild_request(2), &another_away()).unwrap_err();
     assert!(
         unknown.contains("the state of db-1 is unknown"),
         "{unknown}"
     );
     assert!(
-        begun(&asked(2), &cut_off()).is_ok(),
+        try_begin_rebuild(&rebuild_request(2), &partitioned_galera()).is_ok(),
         "it is cut off, and the others are a majority"
     );
-    let limbo = moment(["three-n1", "three-n2", "-"]);
+
+    let still_counted = recorded_galera(["three-n1", "three-n2", "-"]);
     assert_eq!(
-        begun(&asked(2), &limbo).err().as_deref(),
+        try_begin_rebuild(&rebuild_request(2), &still_counted)
+            .err()
+            .as_deref(),
         Some("MDB727"),
         "the others still count it"
     );
@@ -410,81 +475,99 @@ fn the_last_good_copy_and_an_unclear_rest_are_refused() {
 /// db-2 has transactions that a former primary (server_id 90) has sent to no other server.
 #[test]
 fn whatever_the_primary_lacks_is_a_loss_until_the_replica_has_stopped() {
-    let diverge = |seen: &mut Snapshot| {
-        let state = server_of(seen, 2).gtid.binlog_state.to_string();
-        server_of(seen, 2).gtid.binlog_state = format!("{state},0-90-9999").parse().unwrap();
+    let diverge = |snapshot: &mut Snapshot| {
+        let state = server_report_mut(snapshot, 2).gtid.binlog_state.to_string();
+        server_report_mut(snapshot, 2).gtid.binlog_state =
+            format!("{state},0-90-9999").parse().unwrap();
     };
-    let words = Loss("db-2:0-90-9999".to_owned());
-    let mut seen = healthy_replication();
-    let mut memo = begun(&asked(2), &seen).unwrap();
-    diverge(&mut seen);
-    assert_eq!(begun(&asked(2), &seen), Err("MDB800".to_owned()));
+    let expected_loss = LossToken("db-2:0-90-9999".to_owned());
+    let mut snapshot = healthy_replication();
+    let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
+
+    diverge(&mut snapshot);
+    assert_eq!(
+        try_begin_rebuild(&rebuild_request(2), &snapshot),
+        Err("MDB800".to_owned())
+    );
     assert!(
-        begun(
+        try_begin_rebuild(
             &RebuildRequest {
-                accepted: Some(words.clone()),
-                ..asked(2)
+                accepted_loss: Some(expected_loss.clone()),
+                ..rebuild_request(2)
             },
-            &seen
+            &snapshot
         )
         .is_ok()
     );
+
     // They came while the copy was taken.
-    memo.renewed().copied = true;
-    assert_eq!(plan(&seen, &memo).unwrap().losses, [words]);
-    silence(&mut seen, 0);
-    assert_eq!(plan(&seen, &memo), Err("db-0 does not respond".to_owned()));
+    operation.renewed().has_copy = true;
     assert_eq!(
-        begun(&asked(2), &seen),
+        next_plan(&snapshot, &operation).unwrap().losses,
+        [expected_loss]
+    );
+
+    make_unresponsive(&mut snapshot, 0);
+    assert_eq!(
+        next_plan(&snapshot, &operation),
+        Err("db-0 does not respond".to_owned())
+    );
+    assert_eq!(
+        try_begin_rebuild(&rebuild_request(2), &snapshot),
         Err("MDB802".to_owned()),
         "what the primary has is unknown"
     );
 }
 
 #[test]
-fn what_only_the_member_holds_needs_its_own_words() {
+fn the_loss_of_data_that_only_the_member_has_must_be_accepted() {
     let ahead = || {
-        let mut seen = zombie();
-        galera_of(&mut seen, 2).status.last_committed = Some(900_000);
-        seen
+        let mut snapshot = with_inconsistent_member();
+        galera_state_mut(&mut snapshot, 2).status.last_committed = Some(900_000);
+        snapshot
     };
     let foreign = || {
-        let mut seen = zombie();
-        let status = &mut galera_of(&mut seen, 2).status;
+        let mut snapshot = with_inconsistent_member();
+        let status = &mut galera_state_mut(&mut snapshot, 2).status;
         (status.local_state_uuid, status.last_committed) = (Uuid::from_u128(7), None);
-        seen
+        snapshot
     };
-    let history = galera_of(&mut healthy_galera(), 0)
+
+    let state_uuid = galera_state_mut(&mut healthy_galera(), 0)
         .status
         .cluster_state_uuid;
-    for (seen, of, accepts) in [
-        (ahead(), 2, format!("db-2:{history}:900000")),
+    for (snapshot, ordinal, expected_loss) in [
+        (ahead(), 2, format!("db-2:{state_uuid}:900000")),
         (foreign(), 2, format!("db-2:{}:unknown", Uuid::from_u128(7))),
-        (split_brain(), 2, "since-the-split".to_owned()),
+        (split_brain_galera(), 2, "since-the-split".to_owned()),
     ] {
-        let mut memo = begun(&asked(of), &seen).unwrap();
-        let Ok(Decision::Refuse(refusal)) = memo.next(&seen) else {
-            panic!("{accepts} is not refused")
+        let mut operation = try_begin_rebuild(&rebuild_request(ordinal), &snapshot).unwrap();
+        let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
+            panic!("{expected_loss} is not refused")
         };
         assert_eq!(refusal.rule.code, "MDB728");
-        let named = refusal.because[0]
+        let named_loss = refusal.evidence[0]
             .strip_prefix("lost by a rebuild: ")
             .unwrap()
             .to_owned();
-        assert!(named.contains(&accepts), "{named}");
-        memo.rebuild().accepted = Some(Loss("db-2:of-another-time".to_owned()));
-        assert_eq!(plan(&seen, &memo), Err("MDB728".to_owned()));
-        memo.rebuild().accepted = Some(Loss(named.clone()));
-        assert_eq!(plan(&seen, &memo).unwrap().losses, [Loss(named)]);
+        assert!(named_loss.contains(&expected_loss), "{named_loss}");
+
+        operation.rebuild().accepted_loss = Some(LossToken("db-2:of-another-time".to_owned()));
+        assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
+        operation.rebuild().accepted_loss = Some(LossToken(named_loss.clone()));
+        assert_eq!(
+            next_plan(&snapshot, &operation).unwrap().losses,
+            [LossToken(named_loss)]
+        );
     }
 }
 
 /// db-2 waits for a node: the one with its volume is gone.
-fn lost_node() -> Snapshot {
-    let mut seen = zombie();
-    let member = seen.members.get_mut(&Ordinal(2)).unwrap();
+fn with_lost_node() -> Snapshot {
+    let mut snapshot = with_inconsistent_member();
+    let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
     let pod = member.pod.as_mut().unwrap();
-    (pod.node, pod.unscheduled) = (
+    (pod.node, pod.unscheduled_reason) = (
         None,
         Some("Unschedulable: 1 node had volume node affinity conflict".to_owned()),
     );
@@ -493,54 +576,59 @@ fn lost_node() -> Snapshot {
         Fact::Unknown(Why::NotRunning("no node".to_owned())),
         Fact::Unknown(Why::NotRunning("no node".to_owned())),
     );
-    let Fact::Known(claims) = &mut seen.objects.claims else {
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("they are known")
     };
-    (claims[2].node, claims[2].provisioner) =
+    (claims[2].selected_node, claims[2].provisioner) =
         (Some("node-9".to_owned()), Some("local.example".to_owned()));
     claims[2].is_local = Some(true);
-    seen
+    snapshot
 }
 
 #[test]
 fn a_volume_that_may_be_on_the_network_is_not_lost_with_its_node() {
     for is_local in [Some(false), None] {
-        let mut seen = lost_node();
-        let Fact::Known(claims) = &mut seen.objects.claims else {
+        let mut snapshot = with_lost_node();
+        let Fact::Known(claims) = &mut snapshot.objects.claims else {
             panic!("they are known")
         };
         claims[2].is_local = is_local;
-        let refused = begun(
+        let refusal_code = try_begin_rebuild(
             &RebuildRequest {
-                new_volume: true,
-                ..asked(2)
+                needs_new_volume: true,
+                ..rebuild_request(2)
             },
-            &seen,
+            &snapshot,
         )
         .err();
         assert_eq!(
-            refused.as_deref(),
-            Some(crate::decide::rules::volumes::VOLUME_STAYS.code)
+            refusal_code.as_deref(),
+            Some(crate::decide::rules::volumes::VOLUME_NOT_REPLACEABLE.code)
         );
     }
 }
 
 #[test]
 fn a_volume_is_replaced_only_when_its_node_is_lost() {
-    let new = RebuildRequest {
-        new_volume: true,
-        ..asked(2)
+    let new_volume_request = RebuildRequest {
+        needs_new_volume: true,
+        ..rebuild_request(2)
     };
-    let mut seen = lost_node();
+    let mut snapshot = with_lost_node();
     assert_eq!(
-        begun(&asked(2), &seen).err().as_deref(),
+        try_begin_rebuild(&rebuild_request(2), &snapshot)
+            .err()
+            .as_deref(),
         Some("MDB730"),
         "it cannot be reached"
     );
-    let memo = begun(&new, &seen).unwrap();
-    let first = plan(&seen, &memo).unwrap();
-    assert_eq!(ids(&first), ["replace data-db-2", "restart db-2"]);
-    assert!(matches!(&first.steps[0].act, Action::DeleteClaim { name, .. } if name == "data-db-2"));
+
+    let operation = try_begin_rebuild(&new_volume_request, &snapshot).unwrap();
+    let first = next_plan(&snapshot, &operation).unwrap();
+    assert_eq!(step_ids(&first), ["replace data-db-2", "restart db-2"]);
+    assert!(
+        matches!(&first.steps[0].action, Action::DeletePvc { name, .. } if name == "data-db-2")
+    );
     assert!(
         first
             .notes
@@ -549,13 +637,19 @@ fn a_volume_is_replaced_only_when_its_node_is_lost() {
         "{:?}",
         first.notes
     );
-    let Fact::Known(claims) = &mut seen.objects.claims else {
+
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("they are known")
     };
-    claims[2].deletion = Some(noon());
-    assert_eq!(ids(&plan(&seen, &memo).unwrap()), ["restart db-2"]);
-    let mut back = healthy_galera();
-    back.members
+    claims[2].deletion_timestamp = Some(noon());
+    assert_eq!(
+        step_ids(&next_plan(&snapshot, &operation).unwrap()),
+        ["restart db-2"]
+    );
+
+    let mut rejoined = healthy_galera();
+    rejoined
+        .members
         .get_mut(&Ordinal(2))
         .unwrap()
         .pod
@@ -563,90 +657,106 @@ fn a_volume_is_replaced_only_when_its_node_is_lost() {
         .unwrap()
         .uid = "another".to_owned();
     assert!(
-        plan(&back, &memo).is_ok_and(|plan| plan.steps.len() == 1),
+        next_plan(&rejoined, &operation).is_ok_and(|plan| plan.steps.len() == 1),
         "the PVC is the old one"
     );
-    let Fact::Known(claims) = &mut back.objects.claims else {
+
+    let Fact::Known(claims) = &mut rejoined.objects.claims else {
         panic!("they are known")
     };
     claims[2].uid = "another".to_owned();
-    assert_eq!(plan(&back, &memo), Err("done".to_owned()));
+    assert_eq!(next_plan(&rejoined, &operation), Err("done".to_owned()));
 
-    let of_node = |ready: Option<NodeReady>, taint: Option<&str>| {
-        let mut seen = lost_node();
-        let Fact::Known(nodes) = &mut seen.objects.nodes else {
+    let refusal_with_node = |ready: Option<NodeReady>, taint: Option<&str>| {
+        let mut snapshot = with_lost_node();
+        let Fact::Known(nodes) = &mut snapshot.objects.nodes else {
             panic!("they are known")
         };
         let mut node = nodes[0].clone();
         node.name = "node-9".to_owned();
         node.taints.extend(taint.map(str::to_owned));
         nodes.extend(ready.map(|ready| crate::model::kubernetes::Node { ready, ..node }));
-        begun(&new, &seen).err()
+        try_begin_rebuild(&new_volume_request, &snapshot).err()
     };
+
     let unresponsive = || Some(NodeReady::Unresponsive { since: None });
     assert_eq!(
-        of_node(unresponsive(), None).as_deref(),
+        refusal_with_node(unresponsive(), None).as_deref(),
         Some("MDB730"),
         "a node that does not respond may still run"
     );
     assert_eq!(
-        of_node(
+        refusal_with_node(
             unresponsive(),
             Some("node.kubernetes.io/out-of-service:NoExecute")
         ),
         None
     );
     assert_eq!(
-        of_node(Some(NodeReady::Yes), None).as_deref(),
+        refusal_with_node(Some(NodeReady::Yes), None).as_deref(),
         Some("MDB729")
     );
     assert_eq!(
-        begun(&new, &zombie()).err().as_deref(),
+        try_begin_rebuild(&new_volume_request, &with_inconsistent_member())
+            .err()
+            .as_deref(),
         Some("MDB729"),
         "its node is Ready"
     );
-    let mut by_hand = lost_node();
-    let Fact::Known(claims) = &mut by_hand.objects.claims else {
+
+    let mut without_provisioner = with_lost_node();
+    let Fact::Known(claims) = &mut without_provisioner.objects.claims else {
         panic!("they are known")
     };
     claims[2].provisioner = None;
     assert_eq!(
-        begun(&new, &by_hand).err().as_deref(),
+        try_begin_rebuild(&new_volume_request, &without_provisioner)
+            .err()
+            .as_deref(),
         Some("MDB729"),
         "no new volume would be created"
     );
-    by_hand.objects.nodes = Fact::Unknown(Why::Forbidden("get nodes".to_owned()));
-    assert!(begun(&new, &by_hand).unwrap_err().contains("get nodes"));
+
+    without_provisioner.objects.nodes = Fact::Unknown(Why::Forbidden("get nodes".to_owned()));
+    assert!(
+        try_begin_rebuild(&new_volume_request, &without_provisioner)
+            .unwrap_err()
+            .contains("get nodes")
+    );
 }
 
 #[test]
 fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
-    let mut seen = healthy_galera();
-    let mut memo = begun(&asked(2), &seen).unwrap();
-    memo.rebuild().reset = true;
-    seen.members
+    let mut snapshot = healthy_galera();
+    let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
+    operation.rebuild().is_position_reset = true;
+    snapshot
+        .members
         .get_mut(&Ordinal(2))
         .unwrap()
         .pod
         .as_mut()
         .unwrap()
         .uid = "another".to_owned();
-    let own = galera_of(&mut seen, 2).status.gcomm_uuid;
+
+    let own_uuid = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
     for ordinal in 0..2 {
-        galera_of(&mut seen, ordinal)
+        galera_state_mut(&mut snapshot, ordinal)
             .view
-            .retain(|row| Some(row.uuid) != own);
+            .retain(|row| Some(row.uuid) != own_uuid);
     }
-    let apart = galera_of(&mut seen, 2);
-    apart.view.retain(|row| Some(row.uuid) == own);
+    let apart = galera_state_mut(&mut snapshot, 2);
+    apart.view.retain(|row| Some(row.uuid) == own_uuid);
     apart.status.incoming_addresses.truncate(1);
-    let plan = plan(&seen, &memo).unwrap();
+
+    let plan = next_plan(&snapshot, &operation).unwrap();
     assert!(
-        plan.steps[0].emergency && matches!(plan.steps[0].act, Action::DeletePods { .. }),
+        plan.steps[0].is_emergency && matches!(plan.steps[0].action, Action::DeletePods { .. }),
         "{plan:?}"
     );
-    memo.stray = Some(plan.steps[0].id.clone());
-    let Ok(Decision::Refuse(refusal)) = memo.next(&seen) else {
+
+    operation.second_cluster_step = Some(plan.steps[0].id.clone());
+    let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
         panic!("it continues")
     };
     assert_eq!(refusal.rule.code, "MDB717");

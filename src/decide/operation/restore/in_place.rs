@@ -1,84 +1,94 @@
 //! A restore into the databases in use, for a dump or a cluster that allows no staging.
 //!
-//! Clients cannot write meanwhile, so no acknowledged write is lost. What the databases hold is saved to a local file first: an abort loads
-//! that file.
+//! Clients cannot write meanwhile, so no acknowledged write is lost. The contents of the databases
+//! are saved to a local file first, which an abort loads again.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::operation::action::Action;
-use crate::decide::operation::formation::server;
-use crate::decide::operation::gates::{AGREE, wait};
-use crate::decide::operation::learned::{Learned, Saved};
-use crate::decide::operation::memo::Memo;
-use crate::decide::operation::plan::{Begun, Decision, Plan, Step};
-use crate::decide::operation::procedure::{Completion, Inquiry, Procedure};
-use crate::decide::operation::stopped::Stopped;
-use crate::decide::operation::undo::reverted;
-use crate::decide::restore::job::{NoStaging, RestoreJob, Situation};
-use crate::model::backup::{Dump, listed};
+use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::undo::plan_revert;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::restore::job::{RestoreJob, RestoreSituation, StagingObstacle};
+use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::staged::StepResult;
-use super::{RestoreRequest, label, primary};
+use super::staged::RestoreStepResult;
+use super::{RestoreRequest, describe_backup, server_to_load_into};
 
-/// What the journal stores about a restore.
+/// A restore into the databases in use, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Restoring {
+pub struct InPlaceRestore {
     pub file: String,
-    pub dump: Dump,
+    pub dump: BackupFileInfo,
     /// `None` in the journals of earlier releases, which loaded only whole backups of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<RestoreJob>,
-    /// The cluster of the backup, or the name of a dump of another program.
-    source: String,
-    /// When the backup was made. Empty: it is not known.
-    of: String,
-    /// Those of the plan. They are not stored a second time.
+    /// The cluster that the backup was taken from, or the name of a dump made by another program.
+    #[serde(rename = "source")]
+    source_name: String,
+    /// When the backup was made. Empty if it is not known.
+    #[serde(rename = "of")]
+    as_of: String,
+    /// The notes for the plan. The journal stores them with the plan, and not here again.
     #[serde(skip)]
     notes: Vec<String>,
     #[serde(default)]
     remarks: Vec<String>,
     pub databases: Vec<String>,
     pub save_to: String,
-    /// `None`: not yet.
+    /// The saved former contents of the databases. `None`: they have not been saved yet.
     #[serde(default)]
-    pub saved: Option<Saved>,
+    pub saved: Option<SavedDatabases>,
     /// The servers that accepted writes before.
-    pub writable: BTreeSet<Ordinal>,
-    /// The databases may be incomplete.
+    #[serde(rename = "writable")]
+    pub writable_servers: BTreeSet<Ordinal>,
+    /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
-    pub loading: bool,
-    /// What was saved has been loaded after a failed load, so that the file can be loaded again.
+    #[serde(rename = "loading")]
+    pub has_load_begun: bool,
+    /// Whether the saved data was loaded again after a failed load, so that the backup can be
+    /// loaded once more.
     #[serde(default)]
     is_reset: bool,
     #[serde(default)]
-    pub loaded: bool,
-    /// In an abort: what was saved is loaded again.
+    #[serde(rename = "loaded")]
+    pub is_loaded: bool,
+    /// Whether an abort has loaded the saved data again.
     #[serde(default)]
-    pub reverted: bool,
-    /// Clients may have written after the load had begun, because a server has restarted. This is saved before the next load.
+    #[serde(rename = "reverted")]
+    pub is_reverted: bool,
+    /// Whether clients may have written after the load began, because a server has restarted. Those
+    /// writes are saved before the next load.
     #[serde(default)]
-    pub written: bool,
-    /// Further files, with what clients wrote then.
+    #[serde(rename = "written")]
+    pub may_have_new_writes: bool,
+    /// The files in which writes made after the start of the load were saved.
     #[serde(default)]
-    pub later: Vec<String>,
+    #[serde(rename = "later")]
+    pub later_write_files: Vec<String>,
 }
 
-impl Restoring {
+impl InPlaceRestore {
     pub(super) fn new(
         request: &RestoreRequest,
-        situation: &Situation,
+        situation: &RestoreSituation,
         job: RestoreJob,
-        reason: &NoStaging,
-        seen: &Snapshot,
+        reason: &StagingObstacle,
+        snapshot: &Snapshot,
     ) -> Self {
-        let mut notes = situation.notes(&job);
+        let mut notes = situation.plan_notes(&job);
         notes.extend([
             format!("It is loaded in place, because {reason}."),
             "Stop your applications first, if you can: their connections are closed, and until the end they cannot write to any database. \
@@ -96,53 +106,59 @@ impl Restoring {
                 .map(|database| database.target.clone())
                 .collect(),
             job: Some(job),
-            source: request.source.clone(),
-            of: request.as_of.clone(),
+            source_name: request.source_name.clone(),
+            as_of: request.as_of.clone(),
             notes,
             remarks: Vec::new(),
             save_to: request.save_to.clone(),
             saved: None,
-            writable: writable(seen).collect(),
-            loading: false,
+            writable_servers: currently_writable_servers(snapshot).collect(),
+            has_load_begun: false,
             is_reset: false,
-            loaded: false,
-            reverted: false,
-            written: false,
-            later: Vec::new(),
+            is_loaded: false,
+            is_reverted: false,
+            may_have_new_writes: false,
+            later_write_files: Vec::new(),
         }
     }
 
     /// The step that loads the databases as they were before.
-    fn load_saved(&self, seen: &Snapshot, ordinal: Ordinal, saved: &Saved) -> Step {
+    fn load_saved_data_step(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        saved: &SavedDatabases,
+    ) -> Step {
         let file = self.save_to.clone();
         let description = format!(
             "load {file} on {}: the databases as they were before",
-            seen.pod_name(ordinal)
+            snapshot.pod_name(ordinal)
         );
         let added = self
             .databases
             .iter()
             .filter(|name| !saved.databases.contains(name));
-        let action = Action::Load {
+
+        let action = Action::LoadDump {
             ordinal,
             file,
             dump: saved.dump.clone(),
             databases: saved.databases.clone(),
-            drops: added.cloned().collect(),
+            databases_to_drop: added.cloned().collect(),
         };
         Step::new("load what was saved", description, action)
     }
 
-    /// Whether loading the file on top of a part of it gives the right result.
+    /// Whether loading the dump again, on top of a partial load, gives the right result.
     fn can_load_again(&self) -> bool {
         let mut databases = self.job.iter().flat_map(|job| &job.scope.databases);
         databases.all(|database| database.is_replaced)
     }
 
-    /// The databases, for a sentence.
+    /// Lists the databases, for use in a sentence.
     #[must_use]
-    pub fn names(&self) -> String {
-        listed(
+    pub fn database_names(&self) -> String {
+        join_database_names(
             &self
                 .databases
                 .iter()
@@ -151,32 +167,31 @@ impl Restoring {
         )
     }
 
-    /// The servers that accepted writes before, and do not now.
-    pub fn closed(&self, seen: &Snapshot) -> Vec<Ordinal> {
-        to_open(seen, self).collect()
+    /// The servers that accepted writes before the restore, and are read-only now.
+    pub fn still_read_only(&self, snapshot: &Snapshot) -> Vec<Ordinal> {
+        servers_to_make_writable(snapshot, self).collect()
     }
 
-    /// The databases may be incomplete.
+    /// Whether a load has begun and has been neither completed nor reverted.
     pub const fn is_incomplete(&self) -> bool {
-        self.loading && !self.loaded && !self.reverted
+        self.has_load_begun && !self.is_loaded && !self.is_reverted
     }
 
-    /// The step that saves what clients wrote since the load began. `is_writable`: a server accepts writes now.
-    fn save_later(&self, into: Ordinal, is_writable: bool) -> Option<Step> {
-        (self.is_incomplete() && (self.written || is_writable)).then(|| {
-            let (databases, file) = (
-                self.databases.clone(),
-                format!("{}.{}", self.save_to, self.later.len() + 2),
-            );
-            let say = format!(
+    /// The step that saves what clients wrote since the load began. `is_writable`: a server accepts
+    /// writes now.
+    fn save_later_writes_step(&self, target: Ordinal, is_writable: bool) -> Option<Step> {
+        (self.is_incomplete() && (self.may_have_new_writes || is_writable)).then(|| {
+            let databases = self.databases.clone();
+            let file = format!("{}.{}", self.save_to, self.later_write_files.len() + 2);
+            let description = format!(
                 "save what clients have written to {} since the load began to {file}",
-                self.names()
+                self.database_names()
             );
             Step::new(
                 "save later writes",
-                say,
-                Action::Save {
-                    ordinal: into,
+                description,
+                Action::DumpDatabases {
+                    ordinal: target,
                     databases,
                     file,
                 },
@@ -185,104 +200,125 @@ impl Restoring {
     }
 }
 
-fn writable(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
-    seen.expected()
+fn currently_writable_servers(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
+    snapshot
+        .expected_members()
         .map(|(ordinal, _)| ordinal)
-        .filter(|ordinal| server(seen, *ordinal).is_some_and(|server| !server.read_only))
+        .filter(|ordinal| {
+            responding_server(snapshot, *ordinal).is_some_and(|server| !server.read_only)
+        })
 }
 
-impl Procedure for Restoring {
-    fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
-        decide(seen, self)
+impl Procedure for InPlaceRestore {
+    fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+        decide_in_place_restore(snapshot, self)
     }
 
-    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        Completion::new(format!(
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        OperationSummary::new(format!(
             "Restored {} on {} from {}.",
-            self.names(),
-            seen.target.name,
-            label(&self.source, &self.of)
+            self.database_names(),
+            snapshot.target.name,
+            describe_backup(&self.source_name, &self.as_of)
         ))
     }
 
-    fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
-        back(seen, memo, begun, self)
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        begun_steps: &[StartedStep],
+    ) -> Decision {
+        plan_in_place_abort(snapshot, memo, begun_steps, self)
     }
 
-    /// Nothing while the databases may be incomplete.
-    fn called_off(&self, seen: &Snapshot, _begun: &[Begun]) -> Vec<Step> {
+    /// Returns no steps while the databases may be incomplete.
+    fn steps_to_restore_writes(&self, snapshot: &Snapshot, _begun: &[StartedStep]) -> Vec<Step> {
         if self.is_incomplete() {
             Vec::new()
         } else {
-            opens(seen, to_open(seen, self)).into_iter().collect()
+            allow_writes_step(snapshot, servers_to_make_writable(snapshot, self))
+                .into_iter()
+                .collect()
         }
     }
 
-    fn left_closed(&self, seen: &Snapshot, _begun: &[Begun]) -> Option<String> {
-        left_closed(seen, self)
+    fn blocked_writes_warning(
+        &self,
+        snapshot: &Snapshot,
+        _begun: &[StartedStep],
+    ) -> Option<String> {
+        read_only_warning(snapshot, self)
     }
 
-    fn holds_writes(&self) -> bool {
+    fn interrupts_writes(&self) -> bool {
         true
     }
 
-    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
-        self.writable
-            .first()
-            .copied()
-            .map(Inquiry::Statements)
-            .into_iter()
-            .collect()
+    fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
+        match self.writable_servers.first() {
+            Some(ordinal) => vec![PreflightQuery::BlockingStatements(*ordinal)],
+            None => Vec::new(),
+        }
     }
 
-    /// Where the former contents are.
-    fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
-        let saved = self.saved.as_ref().and_then(|saved| saved.dump.as_ref());
-        let before = saved.map(|_| {
-            format!(
+    /// Tells the user where the former contents are.
+    fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self
+            .saved
+            .as_ref()
+            .is_some_and(|saved| saved.dump.is_some())
+        {
+            lines.push(format!(
                 "What was replaced is in {}, which `restore` accepts as well.",
                 self.save_to
-            )
-        });
-        let later = self.later.iter().map(|file| {
-            format!("A server had restarted during the load: what clients wrote then is in {file}.")
-        });
-        before
-            .into_iter()
-            .chain(later)
-            .chain(self.remarks.iter().cloned())
-            .collect()
+            ));
+        }
+        for file in &self.later_write_files {
+            lines.push(format!(
+                "A server had restarted during the load: what clients wrote then is in {file}."
+            ));
+        }
+        lines.extend(self.remarks.iter().cloned());
+        lines
     }
 
-    fn begins(&mut self, step: &Step, _at: Timestamp) {
-        if matches!(step.act, Action::Load { .. }) {
-            self.loading = true;
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        if matches!(step.action, Action::LoadDump { .. }) {
+            self.has_load_begun = true;
             self.is_reset = false;
         }
     }
 
-    fn learns(&mut self, act: &Action, learned: &Learned, aborting: bool) {
-        match act {
-            Action::Save { file, .. } if *file == self.save_to => {
-                self.saved.clone_from(&learned.saved);
+    fn record_result(&mut self, action: &Action, learned: &ActionResults, aborting: bool) {
+        match action {
+            Action::DumpDatabases { file, .. } if *file == self.save_to => {
+                self.saved.clone_from(&learned.saved_databases);
             }
-            Action::Save { file, .. } => {
-                self.written = false;
-                self.later.extend(
-                    learned
-                        .saved
-                        .as_ref()
-                        .and_then(|saved| saved.dump.as_ref())
-                        .map(|_| file.clone()),
-                );
+            Action::DumpDatabases { file, .. } => {
+                self.may_have_new_writes = false;
+                if learned
+                    .saved_databases
+                    .as_ref()
+                    .is_some_and(|saved| saved.dump.is_some())
+                {
+                    self.later_write_files.push(file.clone());
+                }
             }
-            Action::Seal {
+            Action::SetReadOnly {
                 read_only: true, ..
-            } => self.written |= self.is_incomplete(),
-            Action::Load { file, .. } if *file == self.save_to && !aborting => self.is_reset = true,
-            Action::Load { .. } => {
-                (self.loaded, self.reverted) = (!aborting, aborting);
-                if let Some(StepResult::Done(remarks)) = &learned.restore_step {
+            } => self.may_have_new_writes |= self.is_incomplete(),
+            Action::LoadDump { file, .. } if *file == self.save_to && !aborting => {
+                self.is_reset = true;
+            }
+            Action::LoadDump { .. } => {
+                (self.is_loaded, self.is_reverted) = (!aborting, aborting);
+                if let Some(RestoreStepResult::Done(remarks)) = &learned.restore_step_result {
                     self.remarks.clone_from(remarks);
                 }
             }
@@ -291,190 +327,217 @@ impl Procedure for Restoring {
     }
 }
 
-fn decide(seen: &Snapshot, restoring: &Restoring) -> Result<Decision, Why> {
-    if restoring.loaded {
-        return Ok(reopened(seen, restoring));
+fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Result<Decision, Why> {
+    if restore.is_loaded {
+        return Ok(decide_restoring_writes(snapshot, restore));
     }
-    if let Some(wait) = unresponsive(seen, restoring) {
+    if let Some(wait) = wait_for_unresponsive_server(snapshot, restore) {
         return Ok(wait);
     }
-    let into = primary(seen).map_err(|failure| Why::Failed(failure.message))?;
-    let close = closed(seen, restoring);
-    // If clients could write again since, what was saved is outdated. Once the databases may be incomplete, it is the only whole copy.
-    let is_saved = restoring.saved.is_some() && (restoring.loading || close.is_none());
-    let later = restoring.save_later(into, close.is_some());
-    let mut steps: Vec<Step> = close.into_iter().chain(later).collect();
-    let names = restoring.names();
+
+    let target = server_to_load_into(snapshot).map_err(|failure| Why::Failed(failure.message))?;
+    let make_read_only = block_writes_step(snapshot, restore);
+    // If clients have been able to write since, the saved data is outdated. But once the databases
+    // may be incomplete, it is the only complete copy.
+    let is_saved = restore.saved.is_some() && (restore.has_load_begun || make_read_only.is_none());
+    let save_writes = restore.save_later_writes_step(target, make_read_only.is_some());
+
+    let mut steps: Vec<Step> = make_read_only.into_iter().chain(save_writes).collect();
+    let names = restore.database_names();
     if !is_saved {
-        let (databases, file) = (restoring.databases.clone(), restoring.save_to.clone());
-        let say = format!("save {names}, as they are now, to {file}");
+        let databases = restore.databases.clone();
+        let file = restore.save_to.clone();
+        let description = format!("save {names}, as they are now, to {file}");
         steps.push(Step::new(
             "save the databases",
-            say,
-            Action::Save {
-                ordinal: into,
+            description,
+            Action::DumpDatabases {
+                ordinal: target,
                 databases,
                 file,
             },
         ));
     }
-    if let Some(saved) = &restoring.saved
-        && restoring.loading
-        && !restoring.is_reset
-        && !restoring.can_load_again()
+
+    if let Some(saved) = &restore.saved
+        && restore.has_load_begun
+        && !restore.is_reset
+        && !restore.can_load_again()
     {
         steps.push(Step {
-            unasked: true,
-            ..restoring.load_saved(seen, into, saved)
+            skips_confirmation: true,
+            ..restore.load_saved_data_step(snapshot, target, saved)
         });
     }
-    let say = format!(
+
+    let description = format!(
         "load {} into {names} on {}",
-        label(&restoring.source, &restoring.of),
-        seen.pod_name(into)
+        describe_backup(&restore.source_name, &restore.as_of),
+        snapshot.pod_name(target)
     );
-    let (file, dump, databases) = (
-        restoring.file.clone(),
-        Some(restoring.dump.clone()),
-        restoring.databases.clone(),
-    );
+    let file = restore.file.clone();
+    let dump = Some(restore.dump.clone());
+    let databases = restore.databases.clone();
     steps.push(Step::new(
         "load the backup",
-        say,
-        Action::Load {
-            ordinal: into,
+        description,
+        Action::LoadDump {
+            ordinal: target,
             file,
             dump,
             databases,
-            drops: Vec::new(),
+            databases_to_drop: Vec::new(),
         },
     ));
-    steps.extend(opens(seen, restoring.writable.iter().copied()));
-    Ok(Decision::Go(Plan {
+
+    steps.extend(allow_writes_step(
+        snapshot,
+        restore.writable_servers.iter().copied(),
+    ));
+    Ok(Decision::Proceed(Plan {
         steps,
-        notes: restoring.notes.clone(),
+        notes: restore.notes.clone(),
         ..Plan::default()
     }))
 }
 
-/// What the databases held before is loaded again, unless they were never touched. mariadb-operator continues last.
-fn back(seen: &Snapshot, memo: &Memo, begun: &[Begun], restoring: &Restoring) -> Decision {
-    let Some(saved) = restoring
+/// The next step of an abort: loads the saved data again, unless the databases were never touched.
+/// mariadb-operator is resumed last.
+fn plan_in_place_abort(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    begun_steps: &[StartedStep],
+    restore: &InPlaceRestore,
+) -> Decision {
+    let Some(saved) = restore
         .saved
         .as_ref()
-        .filter(|_| restoring.loading && !restoring.reverted)
+        .filter(|_| restore.has_load_begun && !restore.is_reverted)
     else {
-        return match reopened(seen, restoring) {
-            Decision::Done => reverted(seen, memo, begun, false),
+        return match decide_restoring_writes(snapshot, restore) {
+            Decision::Done => plan_revert(snapshot, memo, begun_steps, false),
             decision => decision,
         };
     };
-    if let Some(wait) = unresponsive(seen, restoring) {
+
+    if let Some(wait) = wait_for_unresponsive_server(snapshot, restore) {
         return wait;
     }
-    let into = match primary(seen) {
-        Ok(into) => into,
-        Err(failure) => return wait(failure.message, AGREE),
+    let target = match server_to_load_into(snapshot) {
+        Ok(target) => target,
+        Err(failure) => return wait_decision(failure.message, CONVERGENCE_TIMEOUT),
     };
-    let close = closed(seen, restoring);
-    let later = restoring.save_later(into, close.is_some());
-    let mut steps: Vec<Step> = close.into_iter().chain(later).collect();
-    steps.push(restoring.load_saved(seen, into, saved));
-    steps.extend(opens(seen, restoring.writable.iter().copied()));
-    Decision::Go(Plan {
+
+    let make_read_only = block_writes_step(snapshot, restore);
+    let save_writes = restore.save_later_writes_step(target, make_read_only.is_some());
+    let mut steps: Vec<Step> = make_read_only.into_iter().chain(save_writes).collect();
+    steps.push(restore.load_saved_data_step(snapshot, target, saved));
+    steps.extend(allow_writes_step(
+        snapshot,
+        restore.writable_servers.iter().copied(),
+    ));
+    Decision::Proceed(Plan {
         steps,
         ..Plan::default()
     })
 }
 
-fn left_closed(seen: &Snapshot, restoring: &Restoring) -> Option<String> {
-    if restoring.is_incomplete() {
-        let open: Vec<Ordinal> = writable(seen).collect();
-        let clients = pods(seen, &open).map_or_else(
+fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<String> {
+    if restore.is_incomplete() {
+        let writable_now: Vec<Ordinal> = currently_writable_servers(snapshot).collect();
+        let clients = join_pod_names(snapshot, &writable_now).map_or_else(
             || "clients cannot write".to_owned(),
-            |open| format!("{open} accepts writes"),
+            |pod_names| format!("{pod_names} accepts writes"),
         );
         return Some(format!(
             "the databases may be incomplete, and {clients}: `operation resume` completes the restore, and `operation abort` loads {} again",
-            restoring.save_to
+            restore.save_to
         ));
     }
-    let closed: Vec<String> = to_open(seen, restoring)
-        .map(|ordinal| seen.pod_name(ordinal))
+
+    let read_only_pods: Vec<String> = servers_to_make_writable(snapshot, restore)
+        .map(|ordinal| snapshot.pod_name(ordinal))
         .collect();
-    (!closed.is_empty()).then(|| {
+    (!read_only_pods.is_empty()).then(|| {
         format!(
             "{} was not seen to be writable again: `operation abort` makes it so",
-            closed.join(", ")
+            read_only_pods.join(", ")
         )
     })
 }
 
-/// Opens those that respond. One that restarts is writable then, but one that hangs may still be read-only.
-fn reopened(seen: &Snapshot, restoring: &Restoring) -> Decision {
-    match opens(seen, to_open(seen, restoring)) {
-        None => unresponsive(seen, restoring).unwrap_or(Decision::Done),
-        Some(step) => Decision::Go(Plan {
+/// Makes the responding servers writable again, and waits for the others: a server that restarts is
+/// writable afterwards, but one that hangs may still be read-only.
+fn decide_restoring_writes(snapshot: &Snapshot, restore: &InPlaceRestore) -> Decision {
+    match allow_writes_step(snapshot, servers_to_make_writable(snapshot, restore)) {
+        None => wait_for_unresponsive_server(snapshot, restore).unwrap_or(Decision::Done),
+        Some(step) => Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         }),
     }
 }
 
-/// The wait if it is unknown whether one of the servers accepts writes.
-fn unresponsive(seen: &Snapshot, restoring: &Restoring) -> Option<Decision> {
-    let ordinal = restoring
-        .writable
+/// Waits if a formerly writable server does not respond, so that it is unknown whether it accepts
+/// writes.
+fn wait_for_unresponsive_server(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<Decision> {
+    let ordinal = restore
+        .writable_servers
         .iter()
-        .find(|ordinal| server(seen, **ordinal).is_none())?;
-    Some(wait(
-        format!("{} does not respond", seen.pod_name(*ordinal)),
-        AGREE,
+        .find(|ordinal| responding_server(snapshot, **ordinal).is_none())?;
+    Some(wait_decision(
+        format!("{} does not respond", snapshot.pod_name(*ordinal)),
+        CONVERGENCE_TIMEOUT,
     ))
 }
 
-/// Those that accepted writes before, and do not now.
-fn to_open(seen: &Snapshot, restoring: &Restoring) -> impl Iterator<Item = Ordinal> {
-    restoring
-        .writable
-        .iter()
-        .copied()
-        .filter(|ordinal| server(seen, *ordinal).is_some_and(|server| server.read_only))
+/// The servers that accepted writes before the restore, and are read-only now.
+fn servers_to_make_writable(
+    snapshot: &Snapshot,
+    restore: &InPlaceRestore,
+) -> impl Iterator<Item = Ordinal> {
+    restore.writable_servers.iter().copied().filter(|ordinal| {
+        responding_server(snapshot, *ordinal).is_some_and(|server| server.read_only)
+    })
 }
 
-fn closed(seen: &Snapshot, restoring: &Restoring) -> Option<Step> {
-    let ordinals: Vec<Ordinal> = writable(seen)
-        .filter(|ordinal| restoring.writable.contains(ordinal))
+fn block_writes_step(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<Step> {
+    let ordinals: Vec<Ordinal> = currently_writable_servers(snapshot)
+        .filter(|ordinal| restore.writable_servers.contains(ordinal))
         .collect();
-    let pods = pods(seen, &ordinals)?;
-    let say = format!("make {pods} read-only, so that no write is lost");
+    let pods = join_pod_names(snapshot, &ordinals)?;
+
+    let description = format!("make {pods} read-only, so that no write is lost");
     Some(Step::new(
         "close for writes",
-        say,
-        Action::Seal {
+        description,
+        Action::SetReadOnly {
             ordinals,
             read_only: true,
         },
     ))
 }
 
-fn opens(seen: &Snapshot, ordinals: impl Iterator<Item = Ordinal>) -> Option<Step> {
+fn allow_writes_step(snapshot: &Snapshot, ordinals: impl Iterator<Item = Ordinal>) -> Option<Step> {
     let ordinals: Vec<Ordinal> = ordinals.collect();
-    let say = format!("make {} writable again", pods(seen, &ordinals)?);
+    let description = format!(
+        "make {} writable again",
+        join_pod_names(snapshot, &ordinals)?
+    );
     Some(Step::new(
         "open for writes",
-        say,
-        Action::Seal {
+        description,
+        Action::SetReadOnly {
             ordinals,
             read_only: false,
         },
     ))
 }
 
-fn pods(seen: &Snapshot, ordinals: &[Ordinal]) -> Option<String> {
+fn join_pod_names(snapshot: &Snapshot, ordinals: &[Ordinal]) -> Option<String> {
     let pods: Vec<String> = ordinals
         .iter()
-        .map(|ordinal| seen.pod_name(*ordinal))
+        .map(|ordinal| snapshot.pod_name(*ordinal))
         .collect();
     (!pods.is_empty()).then(|| pods.join(", "))
 }

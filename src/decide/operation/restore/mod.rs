@@ -1,124 +1,134 @@
-//! `restore` of a dump into a running cluster: through staging databases if possible, else in place.
+//! Restores a dump into a running cluster: through staging databases if possible, otherwise in
+//! place.
 
 pub mod in_place;
+pub mod physical;
 pub mod staged;
 
 #[cfg(test)]
 mod tests;
 
-use crate::decide::restore::job::{RestoreJob, Situation};
+use crate::decide::restore::job::{RestoreJob, RestoreSituation};
 use crate::decide::rules::restore as rules;
-use crate::decide::sql::{On, SqlEffect, choose};
+use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::Failure;
-use crate::model::backup::Backup;
+use crate::model::backup::BackupDescription;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::Bytes;
+use crate::model::transfer::ByteSize;
 use crate::model::version::Version;
 
-use super::beginning::Beginning;
-use super::formation::server;
+use super::checks::expected_topology::responding_server;
+use super::checks::standby::standby_refusal;
+use super::lifecycle::task::Task;
 use super::plan::Refusal;
-use super::standby::standby_refusal;
-use super::task::Task;
+use super::plan::begin_decision::BeginDecision;
 
-use in_place::Restoring;
+use in_place::InPlaceRestore;
 use staged::StagedRestore;
 
-/// What is asked for.
+/// What the user requests with a logical `restore`.
 #[derive(Clone, Debug)]
 pub struct RestoreRequest {
-    /// The flags that name the backup and its parts, as they are typed.
+    /// The command-line flags that name the backup and its parts.
     pub flags: String,
-    /// The cluster of the backup, or the name of a dump of another program.
-    pub source: String,
-    /// The time of the restored data. Empty: it is not known.
+    /// The cluster that the backup was taken from, or the name of a dump made by another program.
+    pub source_name: String,
+    /// The point in time of the restored data. Empty if it is not known.
     pub as_of: String,
-    /// `None`: another program has made the dump.
-    pub description: Option<Backup>,
-    /// The file for what is replaced.
+    /// The backup's description. `None`: another program has made the dump.
+    pub description: Option<BackupDescription>,
+    /// The local file in which the replaced data is saved.
     pub save_to: String,
-    /// The refusal if the cluster could not be asked what it has.
-    pub situation: Result<Situation, Refusal>,
+    /// What the dump and the cluster contain, or the refusal if the cluster could not be queried.
+    pub situation: Result<RestoreSituation, Refusal>,
 }
 
-/// The backup, for a sentence.
-fn label(source: &str, as_of: &str) -> String {
+/// Names the backup, for use in a sentence.
+fn describe_backup(source_name: &str, as_of: &str) -> String {
     match as_of {
-        "" => source.to_owned(),
-        time => format!("the backup of {source} as of {time}"),
+        "" => source_name.to_owned(),
+        time => format!("the backup of {source_name} as of {time}"),
     }
 }
 
-pub(super) fn begin(request: &RestoreRequest, seen: &Snapshot) -> Beginning<Task> {
-    match choose_procedure(request, seen) {
-        Ok(task) => Beginning::of(seen, task),
-        Err(refusal) => Beginning::Refuse(refusal),
+pub(super) fn begin_logical_restore(
+    request: &RestoreRequest,
+    snapshot: &Snapshot,
+) -> BeginDecision<Task> {
+    match choose_procedure(request, snapshot) {
+        Ok(task) => BeginDecision::from_snapshot(snapshot, task),
+        Err(refusal) => BeginDecision::Refuse(refusal),
     }
 }
 
-fn choose_procedure(request: &RestoreRequest, seen: &Snapshot) -> Result<Task, Refusal> {
-    let target = target_server(seen)?;
+fn choose_procedure(request: &RestoreRequest, snapshot: &Snapshot) -> Result<Task, Refusal> {
+    let target = target_server(snapshot)?;
     let situation = request.situation.as_ref().map_err(Clone::clone)?;
-    let job = RestoreJob::new(situation, seen, target);
+    let job = RestoreJob::new(situation, snapshot, target);
     let bytes = recorded_bytes(request, &job).max(job.staged_bytes(&situation.inventory));
-    check_compatibility(request, seen, target, bytes)?;
+    check_compatibility(request, snapshot, target, bytes)?;
 
-    let Some(reason) = situation.obstacle_to_staging(seen, bytes) else {
+    let Some(reason) = situation.obstacle_to_staging(snapshot, bytes) else {
         // A member that applies `CREATE FUNCTION` without this setting would stop, or leave.
-        if job.trusts_functions() {
-            require_all_servers(seen, "cannot be prepared for the functions of the backup")?;
+        if job.needs_function_trust() {
+            require_all_servers(
+                snapshot,
+                "cannot be prepared for the functions of the backup",
+            )?;
         }
-        return Ok(Task::Staging(Box::new(StagedRestore::new(
+        return Ok(Task::StagedRestore(Box::new(StagedRestore::new(
             request, situation, job,
         ))));
     };
 
     // A server that returns during the restore would accept writes.
-    require_all_servers(seen, "cannot be made read-only")
-        .map_err(|refusal| refusal.because([format!("it must be loaded in place: {reason}")]))?;
-    Ok(Task::Restoring(Box::new(Restoring::new(
-        request, situation, job, &reason, seen,
+    require_all_servers(snapshot, "cannot be made read-only").map_err(|refusal| {
+        refusal.with_evidence([format!("it must be loaded in place: {reason}")])
+    })?;
+    Ok(Task::InPlaceRestore(Box::new(InPlaceRestore::new(
+        request, situation, job, &reason, snapshot,
     ))))
 }
 
-/// The server that a dump is loaded into, if one can be loaded now.
+/// The server into which a dump is loaded.
 ///
 /// # Errors
-/// Why not.
-pub fn target_server(seen: &Snapshot) -> Result<Ordinal, Refusal> {
-    if let Some(refusal) = standby_refusal(seen) {
+/// No dump can be loaded now.
+pub fn target_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
+    if let Some(refusal) = standby_refusal(snapshot) {
         return Err(refusal);
     }
-    primary(seen).map_err(|failure| no_target(seen, failure.message))
+    server_to_load_into(snapshot).map_err(|failure| cannot_load_refusal(snapshot, failure.message))
 }
 
-/// All other servers get the dump from this one.
-fn primary(seen: &Snapshot) -> Result<Ordinal, Failure> {
-    choose(seen, &On::Primary, SqlEffect::Reads).map(|choice| choice.ordinal)
+/// The primary, from which all other servers get the dump.
+fn server_to_load_into(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
+    choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
+        .map(|choice| choice.ordinal)
 }
 
-fn require_all_servers(seen: &Snapshot, consequence: &str) -> Result<(), Refusal> {
-    let unresponsive = seen
-        .expected()
+fn require_all_servers(snapshot: &Snapshot, consequence: &str) -> Result<(), Refusal> {
+    let unresponsive = snapshot
+        .expected_members()
         .find_map(|(ordinal, member)| Some((ordinal, member.server.known().err()?)));
     match unresponsive {
-        Some((ordinal, why)) => Err(no_target(
-            seen,
-            format!("{} {consequence}: {why}", seen.pod_name(ordinal)),
+        Some((ordinal, why)) => Err(cannot_load_refusal(
+            snapshot,
+            format!("{} {consequence}: {why}", snapshot.pod_name(ordinal)),
         )),
         None => Ok(()),
     }
 }
 
-fn no_target(seen: &Snapshot, reason: String) -> Refusal {
-    let name = &seen.target.name;
+fn cannot_load_refusal(snapshot: &Snapshot, reason: String) -> Refusal {
+    let name = &snapshot.target.name;
     Refusal::new(
         &rules::NO_TARGET,
         format!("the backup cannot be loaded into {name} now"),
     )
-    .because([reason])
-    .plugin(&format!("status {name}"))
+    .with_evidence([reason])
+    .suggest_plugin(&format!("status {name}"))
 }
 
 /// The size of the restored databases on a server, as far as the backup has recorded it.
@@ -128,10 +138,10 @@ fn recorded_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
         .iter()
         .flat_map(|backup| &backup.contents.databases);
     described
-        .filter(|it| {
+        .filter(|database| {
             job.scope
-                .database(&it.name)
-                .is_some_and(|restored| restored.tables.is_empty())
+                .find_database(&database.name)
+                .is_some_and(|restored| restored.selected_tables.is_empty())
         })
         .filter_map(|database| database.data_bytes)
         .sum()
@@ -139,48 +149,51 @@ fn recorded_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
 
 fn check_compatibility(
     request: &RestoreRequest,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
     target: Ordinal,
     bytes: u64,
 ) -> Result<(), Refusal> {
-    let name = &seen.target.name;
-    let (Some(backup), Some(server)) = (&request.description, server(seen, target)) else {
+    let name = &snapshot.target.name;
+    let (Some(backup), Some(server)) = (&request.description, responding_server(snapshot, target))
+    else {
         return Ok(());
     };
 
-    let made = backup
+    let backup_version = backup
         .origin
         .as_ref()
         .and_then(|origin| origin.server_version.parse::<Version>().ok());
-    if let Some(made) = made.filter(|made| made.is_of_later_series(&server.version)) {
+    if let Some(backup_version) =
+        backup_version.filter(|backup_version| backup_version.is_of_later_series(&server.version))
+    {
         let summary = format!(
-            "the backup was made by MariaDB {made}, and {name} runs {}",
+            "the backup was made by MariaDB {backup_version}, and {name} runs {}",
             server.version
         );
         return Err(Refusal::new(&rules::NEWER_BACKUP, summary));
     }
-    if backup.contents.lower_case_table_names == 0 && server.folds_names {
+    if backup.contents.lower_case_table_names == 0 && server.has_case_insensitive_names {
         let reason = format!(
             "lower_case_table_names of {} is not 0, and of the backup it is: of two tables whose names differ only in case, one would \
              be lost",
-            seen.pod_name(target)
+            snapshot.pod_name(target)
         );
-        return Err(no_target(seen, reason));
+        return Err(cannot_load_refusal(snapshot, reason));
     }
 
-    let too_small = seen.expected().find_map(|(ordinal, member)| {
+    let too_small = snapshot.expected_members().find_map(|(ordinal, member)| {
         let space = &member.files.known().ok()?.space;
         let capacity = space.used + space.available;
-        (capacity > 0 && bytes > capacity).then(|| (seen.pod_name(ordinal), capacity))
+        (capacity > 0 && bytes > capacity).then(|| (snapshot.pod_name(ordinal), capacity))
     });
     match too_small {
         Some((pod, capacity)) => {
             let reason = format!(
                 "the volume of {pod} has {}, and the databases need more than {}",
-                Bytes(capacity),
-                Bytes(bytes)
+                ByteSize(capacity),
+                ByteSize(bytes)
             );
-            Err(no_target(seen, reason))
+            Err(cannot_load_refusal(snapshot, reason))
         }
         None => Ok(()),
     }

@@ -4,20 +4,20 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::operation::action::Action;
-use crate::decide::operation::gates::{AGREE, wait};
-use crate::decide::operation::learned::Learned;
-use crate::decide::operation::memo::Memo;
-use crate::decide::operation::plan::{Begun, Decision, Plan, Step};
-use crate::decide::operation::procedure::{Completion, Procedure};
-use crate::decide::operation::stopped::Stopped;
-use crate::decide::restore::job::{RestoreJob, Situation};
+use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::restore::job::{RestoreJob, RestoreSituation};
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
-use super::{RestoreRequest, label, primary};
+use super::{RestoreRequest, describe_backup, server_to_load_into};
 
-/// The steps, in their order.
+/// The steps of a staged restore and of its abort, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RestoreStep {
@@ -33,52 +33,62 @@ pub enum RestoreStep {
     Finish,
     /// Reverts the swap.
     SwapBack,
-    /// Dumps the restored tables after that: clients may have written to them.
+    /// Dumps the restored tables after the swap was reverted, because clients may have written to
+    /// them.
     SaveReverted,
     /// Drops the scratch databases after an abort.
     Discard,
 }
 
-/// The result of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StepResult {
-    /// With remarks for the user.
+pub enum RestoreStepResult {
+    /// The step is complete. Holds remarks for the user.
     Done(Vec<String>),
-    /// The same, and the next step is not the usual one: an earlier one that a new primary lacks, a
-    /// later one, or none.
+    /// The step is complete, but the next one is not the usual one: it is an earlier one that a new
+    /// primary lacks, a later one, or none. Also holds remarks for the user.
     ContinueAt(Option<RestoreStep>, Vec<String>),
     /// The server has rejected a statement of the file.
     Rejected(String),
 }
 
-/// What the journal stores.
+/// A restore through staging databases, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StagedRestore {
     pub job: RestoreJob,
-    label: String,
+    #[serde(rename = "label")]
+    backup_label: String,
     pub save_to: String,
-    /// Those of the plan. They are not stored a second time.
+    /// The notes for the plan. The journal stores them with the plan, and not here again.
     #[serde(skip)]
     notes: Vec<String>,
-    replaces: bool,
-    appends: bool,
+    #[serde(rename = "replaces")]
+    replaces_data: bool,
+    #[serde(rename = "appends")]
+    appends_rows: bool,
     /// The first step that is not done. `None`: all are.
-    next: Option<RestoreStep>,
+    #[serde(rename = "next")]
+    next_step: Option<RestoreStep>,
     /// The last step of the restore that was begun.
-    begun: Option<RestoreStep>,
-    /// The last step was begun before, and may have dropped the scratch databases.
-    pub repeats_finish: bool,
-    /// Why the restore reverts itself.
+    #[serde(rename = "begun")]
+    last_begun_step: Option<RestoreStep>,
+    /// Whether the step `Finish` was begun before, and may have dropped the scratch databases.
+    #[serde(rename = "repeatsFinish")]
+    pub is_repeating_finish: bool,
+    /// The server's error that makes the restore revert itself.
     rejection: Option<String>,
     remarks: Vec<String>,
 }
 
 impl StagedRestore {
-    pub(super) fn new(request: &RestoreRequest, situation: &Situation, job: RestoreJob) -> Self {
-        let replaces = situation.replaces_anything();
-        let mut notes = situation.notes(&job);
-        if replaces {
+    pub(super) fn new(
+        request: &RestoreRequest,
+        situation: &RestoreSituation,
+        job: RestoreJob,
+    ) -> Self {
+        let replaces_data = situation.replaces_anything();
+        let mut notes = situation.plan_notes(&job);
+        if replaces_data {
             notes.push(
                 "Clients can write meanwhile. What they write to replaced tables before the swap is only in the saved file. A transaction \
                  that blocks the swap for 5 s is rolled back."
@@ -87,15 +97,15 @@ impl StagedRestore {
         }
 
         Self {
-            label: label(&request.source, &request.as_of),
+            backup_label: describe_backup(&request.source_name, &request.as_of),
             save_to: request.save_to.clone(),
             notes,
-            replaces,
-            appends: job.appends(&situation.inventory) || job.copies_system_tables,
+            replaces_data,
+            appends_rows: job.appends_rows(&situation.inventory) || job.copies_system_tables,
             job,
-            next: Some(RestoreStep::Stage),
-            begun: None,
-            repeats_finish: false,
+            next_step: Some(RestoreStep::Stage),
+            last_begun_step: None,
+            is_repeating_finish: false,
             rejection: None,
             remarks: Vec::new(),
         }
@@ -104,101 +114,109 @@ impl StagedRestore {
     /// Whether tables may have been exchanged.
     #[must_use]
     pub fn may_have_swapped(&self) -> bool {
-        self.begun >= Some(RestoreStep::Swap)
+        self.last_begun_step >= Some(RestoreStep::Swap)
     }
 
     /// What stays on the servers if the restore is given up.
     #[must_use]
     pub fn leftovers(&self) -> Vec<String> {
-        let control = &self.job.scope.control;
+        let control = &self.job.scope.control_database;
         let mut lines = vec![format!(
             "databases {control}*: drop them when you do not need their tables any more"
         )];
         if self.may_have_swapped() {
             lines.push(format!(
                 "databases {}: may have the tables of the backup, without its views and programs; the former tables are in {control}_old*",
-                self.job.scope.names()
+                self.job.scope.target_names()
             ));
         }
-        let settings = self.job.settings.iter();
-        lines.extend(settings.map(|it| {
+
+        let settings = self.job.temporary_settings.iter();
+        lines.extend(settings.map(|setting| {
             format!(
                 "{} of ordinal {}: may be {}; before: {}",
-                it.name, it.ordinal.0, it.during, it.before
+                setting.name, setting.ordinal.0, setting.temporary_value, setting.original_value
             )
         }));
         lines
     }
 
-    /// The file of a step that saves tables.
+    /// The file that a step saves tables to.
     #[must_use]
-    pub fn file_of(&self, step: RestoreStep) -> String {
+    pub fn save_file_of(&self, step: RestoreStep) -> String {
         match step {
             RestoreStep::SaveReverted => format!("{}.2", self.save_to),
             _ => self.save_to.clone(),
         }
     }
 
-    fn restoring_steps(&self) -> Vec<RestoreStep> {
+    fn remaining_restore_steps(&self) -> Vec<RestoreStep> {
         use RestoreStep::{Append, Finish, SaveReplaced, Stage, Swap};
 
         // A client may create a table during the load: then it is saved without a step in the plan.
-        let saves = self.replaces || self.next == Some(SaveReplaced);
+        let should_save = self.replaces_data || self.next_step == Some(SaveReplaced);
         [Stage, Swap, SaveReplaced, Append, Finish]
             .into_iter()
-            .filter(|step| (*step != SaveReplaced || saves) && (*step != Append || self.appends))
-            .filter(|step| self.next.is_some_and(|next| *step >= next))
+            .filter(|step| {
+                (*step != SaveReplaced || should_save) && (*step != Append || self.appends_rows)
+            })
+            .filter(|step| self.next_step.is_some_and(|next| *step >= next))
             .collect()
     }
 
-    fn reverting_steps(&self) -> Vec<RestoreStep> {
+    fn remaining_revert_steps(&self) -> Vec<RestoreStep> {
         use RestoreStep::{Discard, SaveReverted, SwapBack};
 
         [SwapBack, SaveReverted, Discard]
             .into_iter()
             .filter(|step| {
                 if *step == Discard {
-                    self.begun.is_some()
+                    self.last_begun_step.is_some()
                 } else {
                     self.may_have_swapped()
                 }
             })
-            .filter(|step| self.next.is_some_and(|next| *step >= next))
+            .filter(|step| self.next_step.is_some_and(|next| *step >= next))
             .collect()
     }
 
-    fn plan(&self, seen: &Snapshot, steps: Vec<RestoreStep>, notes: Vec<String>) -> Decision {
+    fn plan_steps(
+        &self,
+        snapshot: &Snapshot,
+        steps: Vec<RestoreStep>,
+        notes: Vec<String>,
+    ) -> Decision {
         if steps.is_empty() {
             return Decision::Done;
         }
-        let ordinal = match primary(seen) {
+        let ordinal = match server_to_load_into(snapshot) {
             Ok(ordinal) => ordinal,
-            Err(failure) => return wait(failure.message, AGREE),
+            Err(failure) => return wait_decision(failure.message, CONVERGENCE_TIMEOUT),
         };
 
         let steps = steps.into_iter().map(|step| {
-            let (id, description) = self.describe(step, &seen.pod_name(ordinal));
+            let (id, description) = self.id_and_description(step, &snapshot.pod_name(ordinal));
             Step {
-                no_return: step == RestoreStep::Finish,
-                unasked: step > RestoreStep::Finish
-                    || (step == RestoreStep::SaveReplaced && !self.replaces),
-                ..Step::new(id, description, Action::Restore { ordinal, step })
+                is_irreversible: step == RestoreStep::Finish,
+                skips_confirmation: step > RestoreStep::Finish
+                    || (step == RestoreStep::SaveReplaced && !self.replaces_data),
+                ..Step::new(id, description, Action::StagedRestoreStep { ordinal, step })
             }
         });
-        Decision::Go(Plan {
+        Decision::Proceed(Plan {
             steps: steps.collect(),
             notes,
             ..Plan::default()
         })
     }
 
-    fn describe(&self, step: RestoreStep, pod: &str) -> (&'static str, String) {
-        let names = self.job.scope.names();
-        let file = self.file_of(step);
+    fn id_and_description(&self, step: RestoreStep, pod: &str) -> (&'static str, String) {
+        let names = self.job.scope.target_names();
+        let file = self.save_file_of(step);
         match step {
             RestoreStep::Stage => (
                 "stage the backup",
-                format!("load {} into staging databases on {pod}", self.label),
+                format!("load {} into staging databases on {pod}", self.backup_label),
             ),
             RestoreStep::Swap => (
                 "swap the tables",
@@ -242,32 +260,37 @@ impl RestoreStep {
 }
 
 impl Procedure for StagedRestore {
-    fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+    fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         Ok(match self.rejection {
-            Some(_) => self.plan(seen, self.reverting_steps(), Vec::new()),
-            None => self.plan(seen, self.restoring_steps(), self.notes.clone()),
+            Some(_) => self.plan_steps(snapshot, self.remaining_revert_steps(), Vec::new()),
+            None => self.plan_steps(snapshot, self.remaining_restore_steps(), self.notes.clone()),
         })
     }
 
-    fn back(&self, seen: &Snapshot, _memo: &Memo, _begun: &[Begun]) -> Decision {
-        self.plan(seen, self.reverting_steps(), Vec::new())
+    fn plan_abort(&self, snapshot: &Snapshot, _memo: &Memo, _begun: &[StartedStep]) -> Decision {
+        self.plan_steps(snapshot, self.remaining_revert_steps(), Vec::new())
     }
 
-    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let names = self.job.scope.names();
-        Completion::new(format!(
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let names = self.job.scope.target_names();
+        OperationSummary::new(format!(
             "Restored {names} on {} from {}.",
-            seen.target.name, self.label
+            snapshot.target.name, self.backup_label
         ))
     }
 
-    fn failure(&self) -> Option<String> {
+    fn failure_message(&self) -> Option<String> {
         let rejection = self.rejection.as_ref()?;
         let state = if self.may_have_swapped() {
             "the swap was reverted"
         } else {
             "nothing was changed"
         };
+
         let remarks: String = self
             .remarks
             .iter()
@@ -279,37 +302,40 @@ impl Procedure for StagedRestore {
     }
 
     /// No step depends on what the members report about each other.
-    fn is_proven(&self) -> bool {
+    fn is_partition_safe(&self) -> bool {
         true
     }
 
-    fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
+    fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
         self.remarks.clone()
     }
 
-    fn begins(&mut self, step: &Step, _at: Timestamp) {
-        if let Action::Restore { step, .. } = step.act
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        if let Action::StagedRestoreStep { step, .. } = step.action
             && step <= RestoreStep::Finish
         {
-            self.repeats_finish = self.begun == Some(RestoreStep::Finish);
-            self.begun = self.begun.max(Some(step));
+            self.is_repeating_finish = self.last_begun_step == Some(RestoreStep::Finish);
+            self.last_begun_step = self.last_begun_step.max(Some(step));
         }
     }
 
-    fn learns(&mut self, act: &Action, learned: &Learned, _aborting: bool) {
-        let (Action::Restore { step, .. }, Some(result)) = (act, &learned.restore_step) else {
+    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+        let (Action::StagedRestoreStep { step, .. }, Some(result)) =
+            (action, &learned.restore_step_result)
+        else {
             return;
         };
+
         match result {
-            StepResult::Done(remarks) => {
-                self.next = step.successor();
+            RestoreStepResult::Done(remarks) => {
+                self.next_step = step.successor();
                 self.remarks.extend(remarks.iter().cloned());
             }
-            StepResult::ContinueAt(next, remarks) => {
-                self.next = *next;
+            RestoreStepResult::ContinueAt(next, remarks) => {
+                self.next_step = *next;
                 self.remarks.extend(remarks.iter().cloned());
             }
-            StepResult::Rejected(error) => self.rejection = Some(error.clone()),
+            RestoreStepResult::Rejected(error) => self.rejection = Some(error.clone()),
         }
     }
 }

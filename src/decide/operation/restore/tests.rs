@@ -1,39 +1,47 @@
-use crate::decide::operation::action::Action;
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::learned::{Learned, Saved};
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
 use crate::decide::operation::plan::{Decision, Refusal};
-use crate::decide::operation::testing::{self, New};
-use crate::decide::restore::scope::Selection;
-use crate::decide::restore::tests::{ONE_TABLE, situation};
-use crate::model::backup::{Backup, Database, Method};
-use crate::model::disk::Space;
+use crate::decide::operation::testing::{self, NewOperation};
+use crate::decide::restore::scope::RestoreSelection;
+use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
+use crate::model::backup::{BackupCreationMethod, BackupDescription, Database};
+use crate::model::disk::DiskSpace;
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{backup, healthy_galera, healthy_replication, server_of, silence};
+use crate::model::testing::{
+    healthy_galera, healthy_replication, make_unresponsive, physical_backup_of_db_1,
+    server_report_mut,
+};
 
 use super::RestoreRequest;
-use super::staged::{RestoreStep, StepResult};
+use super::staged::{RestoreStep, RestoreStepResult};
 
-/// It replaces its database, and cannot be staged.
-const SCRIPT: &str = "DROP DATABASE shop; CREATE DATABASE shop; USE shop; CALL other.fill();";
-const STAGED: [&str; 4] = [
+/// A script that replaces its database, and cannot be staged.
+const UNSTAGEABLE_SCRIPT: &str =
+    "DROP DATABASE shop; CREATE DATABASE shop; USE shop; CALL other.fill();";
+const STAGED_STEP_IDS: [&str; 4] = [
     "stage the backup",
     "swap the tables",
     "save what was replaced",
     "finish",
 ];
-const IN_PLACE: [&str; 4] = [
+const IN_PLACE_STEP_IDS: [&str; 4] = [
     "close for writes",
     "save the databases",
     "load the backup",
     "open for writes",
 ];
 
-fn begin(seen: &Snapshot, file: &str, version: &str) -> Result<New, String> {
-    let mut backup = Backup {
-        method: Method::Logical,
-        ..backup()
+fn try_begin_restore(
+    snapshot: &Snapshot,
+    file: &str,
+    version: &str,
+) -> Result<NewOperation, String> {
+    let mut backup = BackupDescription {
+        method: BackupCreationMethod::Logical,
+        ..physical_backup_of_db_1()
     };
     version.clone_into(&mut backup.origin.as_mut().unwrap().server_version);
     backup.contents.databases = vec![Database {
@@ -43,55 +51,58 @@ fn begin(seen: &Snapshot, file: &str, version: &str) -> Result<New, String> {
     }];
     let request = RestoreRequest {
         flags: String::new(),
-        source: "dump.sql".to_owned(),
+        source_name: "dump.sql".to_owned(),
         as_of: String::new(),
         description: Some(backup),
         save_to: "/before".to_owned(),
-        situation: Ok(situation(file, Selection::default()).unwrap()),
+        situation: Ok(build_situation(file, RestoreSelection::default()).unwrap()),
     };
 
     let describe =
-        |refusal: Refusal| format!("{} {}", refusal.rule.code, refusal.because.join("; "));
-    testing::begun(&Intent::Restore(Box::new(request)), seen)
+        |refusal: Refusal| format!("{} {}", refusal.rule.code, refusal.evidence.join("; "));
+    testing::try_begin_operation(&Intent::LogicalRestore(Box::new(request)), snapshot)
         .map_err(|why| why.map_or_else(|why| why, describe))
 }
 
-fn steps(restore: &New, seen: &Snapshot) -> Vec<String> {
-    match restore.next(seen).unwrap() {
-        Decision::Go(plan) => plan.steps.into_iter().map(|step| step.id).collect(),
+fn next_step_ids(restore: &NewOperation, snapshot: &Snapshot) -> Vec<String> {
+    match restore.decide_next(snapshot).unwrap() {
+        Decision::Proceed(plan) => plan.steps.into_iter().map(|step| step.id).collect(),
         _ => Vec::new(),
     }
 }
 
-/// Carries out the first step.
-fn advance(restore: &mut New, seen: &Snapshot, result: StepResult) {
-    let Ok(Decision::Go(plan)) = restore.next(seen) else {
+fn complete_next_step(restore: &mut NewOperation, snapshot: &Snapshot, result: RestoreStepResult) {
+    let Ok(Decision::Proceed(plan)) = restore.decide_next(snapshot) else {
         panic!("no step is left");
     };
-    restore.task.begins(&plan.steps[0], seen.taken);
     restore
         .task
-        .learns(&plan.steps[0].act, &Learned::of_restore(result), false);
+        .record_step_start(&plan.steps[0], snapshot.taken_at);
+    restore.task.record_result(
+        &plan.steps[0].action,
+        &ActionResults::from_restore_step(result),
+        false,
+    );
 }
 
 #[test]
 fn a_dump_is_staged_also_while_a_member_is_down() {
-    let mut seen = healthy_galera();
-    silence(&mut seen, 2);
-    let mut restore = begin(&seen, ONE_TABLE, "10.11.6").unwrap();
+    let mut snapshot = healthy_galera();
+    make_unresponsive(&mut snapshot, 2);
+    let mut restore = try_begin_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6").unwrap();
 
-    for done in 0..=STAGED.len() {
-        assert_eq!(steps(&restore, &seen), STAGED[done..]);
-        if done < STAGED.len() {
-            advance(&mut restore, &seen, StepResult::Done(Vec::new()));
+    for done in 0..=STAGED_STEP_IDS.len() {
+        assert_eq!(next_step_ids(&restore, &snapshot), STAGED_STEP_IDS[done..]);
+        if done < STAGED_STEP_IDS.len() {
+            complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
         }
     }
-    assert_eq!(restore.task.failure(), None);
+    assert_eq!(restore.task.failure_message(), None);
 }
 
 #[test]
 fn a_rejected_dump_is_reverted_as_far_as_it_came() {
-    let seen = healthy_replication();
+    let snapshot = healthy_replication();
     for (accepted, reverting, state) in [
         (0, &["discard"][..], "nothing was changed"),
         (
@@ -100,125 +111,141 @@ fn a_rejected_dump_is_reverted_as_far_as_it_came() {
             "the swap was reverted",
         ),
     ] {
-        let mut restore = begin(&seen, ONE_TABLE, "10.11.6").unwrap();
+        let mut restore = try_begin_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6").unwrap();
         for _ in 0..accepted {
-            advance(&mut restore, &seen, StepResult::Done(Vec::new()));
+            complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
         }
-        advance(
+        complete_next_step(
             &mut restore,
-            &seen,
-            StepResult::Rejected("error 1064".to_owned()),
+            &snapshot,
+            RestoreStepResult::Rejected("error 1064".to_owned()),
         );
 
-        assert_eq!(steps(&restore, &seen), reverting);
-        assert!(restore.task.failure().unwrap().ends_with(state));
+        assert_eq!(next_step_ids(&restore, &snapshot), reverting);
+        assert!(restore.task.failure_message().unwrap().ends_with(state));
     }
 }
 
 #[test]
 fn a_new_primary_without_the_staged_tables_gets_them_again() {
-    let seen = healthy_replication();
-    let mut restore = begin(&seen, ONE_TABLE, "10.11.6").unwrap();
-    advance(&mut restore, &seen, StepResult::Done(Vec::new()));
-    advance(
+    let snapshot = healthy_replication();
+    let mut restore = try_begin_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6").unwrap();
+    complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
+    complete_next_step(
         &mut restore,
-        &seen,
-        StepResult::ContinueAt(Some(RestoreStep::Stage), Vec::new()),
+        &snapshot,
+        RestoreStepResult::ContinueAt(Some(RestoreStep::Stage), Vec::new()),
     );
 
-    assert_eq!(steps(&restore, &seen), STAGED);
+    assert_eq!(next_step_ids(&restore, &snapshot), STAGED_STEP_IDS);
 }
 
 #[test]
 fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
-    for (mut seen, writable) in [(healthy_replication(), 0..1), (healthy_galera(), 0..3)] {
-        let close_all = |seen: &mut Snapshot| {
+    for (mut snapshot, writable) in [(healthy_replication(), 0..1), (healthy_galera(), 0..3)] {
+        let make_all_read_only = |snapshot: &mut Snapshot| {
             for ordinal in writable.clone() {
-                server_of(seen, ordinal).read_only = true;
+                server_report_mut(snapshot, ordinal).read_only = true;
             }
         };
-        let nothing = Saved {
+        let nothing = SavedDatabases {
             dump: None,
             databases: Vec::new(),
         };
-        let mut restore = begin(&seen, SCRIPT, "10.11.6").unwrap();
+        let mut restore = try_begin_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6").unwrap();
         assert_eq!(
-            restore.restoring().writable,
+            restore.restoring().writable_servers,
             writable.clone().map(Ordinal).collect()
         );
-        assert_eq!(steps(&restore, &seen), IN_PLACE);
+        assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS);
 
-        close_all(&mut seen);
-        assert_eq!(steps(&restore, &seen), IN_PLACE[1..]);
+        make_all_read_only(&mut snapshot);
+        assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[1..]);
         restore.restoring().saved = Some(nothing.clone());
-        assert_eq!(steps(&restore, &seen), IN_PLACE[2..]);
+        assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[2..]);
 
         // A server has restarted, and clients have written.
-        server_of(&mut seen, 0).read_only = false;
-        assert_eq!(steps(&restore, &seen), IN_PLACE);
+        server_report_mut(&mut snapshot, 0).read_only = false;
+        assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS);
 
         // Now the databases may be incomplete: the saved copy must not be replaced.
-        restore.restoring().loading = true;
-        let later = [IN_PLACE[0], "save later writes", IN_PLACE[2], IN_PLACE[3]];
-        assert_eq!(steps(&restore, &seen), later);
-        close_all(&mut seen);
-        let seal = Action::Seal {
+        restore.restoring().has_load_begun = true;
+        let with_later_writes = [
+            IN_PLACE_STEP_IDS[0],
+            "save later writes",
+            IN_PLACE_STEP_IDS[2],
+            IN_PLACE_STEP_IDS[3],
+        ];
+        assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes);
+        make_all_read_only(&mut snapshot);
+        let read_only_action = Action::SetReadOnly {
             ordinals: Vec::new(),
             read_only: true,
         };
-        restore.task.learns(&seal, &Learned::default(), false);
-        assert_eq!(steps(&restore, &seen), later[1..]);
+        restore
+            .task
+            .record_result(&read_only_action, &ActionResults::default(), false);
+        assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes[1..]);
 
-        let save = Action::Save {
+        let save = Action::DumpDatabases {
             ordinal: Ordinal(0),
             databases: Vec::new(),
             file: "/before.2".to_owned(),
         };
-        let saved = Learned {
-            saved: Some(nothing),
-            ..Learned::default()
+        let saved = ActionResults {
+            saved_databases: Some(nothing),
+            ..ActionResults::default()
         };
-        restore.task.learns(&save, &saved, false);
-        assert_eq!(steps(&restore, &seen), later[2..]);
-        restore.restoring().loaded = true;
-        assert_eq!(steps(&restore, &seen), IN_PLACE[3..]);
+        restore.task.record_result(&save, &saved, false);
+        assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes[2..]);
+        restore.restoring().is_loaded = true;
+        assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[3..]);
     }
 }
 
 #[test]
 fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
-    let mut seen = healthy_replication();
-    let mut restore = begin(&seen, "USE shop; UPDATE orders SET id = id + 1;", "10.11.6").unwrap();
-    server_of(&mut seen, 0).read_only = true;
-    restore.restoring().loading = true;
-    restore.restoring().saved = Some(Saved {
+    let mut snapshot = healthy_replication();
+    let mut restore = try_begin_restore(
+        &snapshot,
+        "USE shop; UPDATE orders SET id = id + 1;",
+        "10.11.6",
+    )
+    .unwrap();
+    server_report_mut(&mut snapshot, 0).read_only = true;
+    restore.restoring().has_load_begun = true;
+    restore.restoring().saved = Some(SavedDatabases {
         dump: None,
         databases: Vec::new(),
     });
 
-    assert_eq!(steps(&restore, &seen)[0], "load what was saved");
-    advance(&mut restore, &seen, StepResult::Done(Vec::new()));
-    assert_eq!(steps(&restore, &seen), IN_PLACE[2..]);
+    assert_eq!(next_step_ids(&restore, &snapshot)[0], "load what was saved");
+    complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
+    assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[2..]);
 }
 
 #[test]
 fn what_cannot_be_loaded_is_refused() {
-    let refusal = |seen: &Snapshot, version| begin(seen, SCRIPT, version).err().unwrap();
+    let refusal = |snapshot: &Snapshot, version| {
+        try_begin_restore(snapshot, UNSTAGEABLE_SCRIPT, version)
+            .err()
+            .unwrap()
+    };
     assert!(refusal(&healthy_replication(), "12.3.1").starts_with("MDB803"));
 
     let mut unresponsive = healthy_galera();
-    silence(&mut unresponsive, 2);
+    make_unresponsive(&mut unresponsive, 2);
     assert!(refusal(&unresponsive, "10.11.6").contains("db-2 cannot be made read-only"));
 
-    let mut folds = healthy_replication();
-    server_of(&mut folds, 0).folds_names = true;
-    assert!(refusal(&folds, "10.11.6").contains("lower_case_table_names"));
+    let mut case_insensitive = healthy_replication();
+    server_report_mut(&mut case_insensitive, 0).has_case_insensitive_names = true;
+    assert!(refusal(&case_insensitive, "10.11.6").contains("lower_case_table_names"));
 
     let mut small = healthy_replication();
     let Fact::Known(disk) = &mut small.members.get_mut(&Ordinal(2)).unwrap().files else {
         panic!("files")
     };
-    disk.space = Space {
+    disk.space = DiskSpace {
         total: 1 << 19,
         used: 1 << 18,
         available: 1 << 18,
@@ -232,20 +259,20 @@ fn what_cannot_be_loaded_is_refused() {
 /// A server that restarts under the load must not keep the others read-only.
 #[test]
 fn the_servers_that_respond_are_made_writable_without_the_others() {
-    let mut seen = healthy_galera();
-    let mut restore = begin(&seen, SCRIPT, "10.11.6").unwrap();
-    restore.restoring().loading = true;
-    restore.restoring().loaded = true;
+    let mut snapshot = healthy_galera();
+    let mut restore = try_begin_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6").unwrap();
+    restore.restoring().has_load_begun = true;
+    restore.restoring().is_loaded = true;
     for ordinal in [0, 1] {
-        server_of(&mut seen, ordinal).read_only = true;
+        server_report_mut(&mut snapshot, ordinal).read_only = true;
     }
-    silence(&mut seen, 2);
+    make_unresponsive(&mut snapshot, 2);
 
-    assert_eq!(steps(&restore, &seen), IN_PLACE[3..]);
+    assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[3..]);
     assert_eq!(
         restore
             .task
-            .left_closed(&seen, &[])
+            .blocked_writes_warning(&snapshot, &[])
             .unwrap()
             .matches("db-")
             .count(),

@@ -1,13 +1,14 @@
 //! The result of a scale-out or scale-in.
 
-use crate::decide::operation::procedure::Completion;
-use crate::decide::volumes::logs::are_comparable;
+use crate::decide::operation::plan::procedure::OperationSummary;
+use crate::decide::volumes::logs::can_compare_volumes;
 use crate::model::snapshot::Snapshot;
 
-use super::steps::kept;
+use super::steps::pods_with_kept_volumes;
 
-pub fn scaled(seen: &Snapshot, is_galera: bool) -> Completion {
-    let (name, replicas) = (&seen.target.name, seen.objects.stateful_set.replicas);
+pub fn scale_completion(snapshot: &Snapshot, is_galera: bool) -> OperationSummary {
+    let name = &snapshot.target.name;
+    let replicas = snapshot.objects.stateful_set.replicas;
     let members = if replicas == 1 {
         "1 member".to_owned()
     } else {
@@ -18,27 +19,33 @@ pub fn scaled(seen: &Snapshot, is_galera: bool) -> Completion {
         (true, _) => ", all Synced",
         (false, _) => "",
     };
-    with_kept(
-        seen,
-        Completion::new(format!("{name} has {members}{synced}.")),
+
+    with_kept_volumes(
+        snapshot,
+        OperationSummary::new(format!("{name} has {members}{synced}.")),
     )
 }
 
-/// Adds the volumes of ordinals that the StatefulSet does not have any more.
-pub fn with_kept(seen: &Snapshot, mut completion: Completion) -> Completion {
-    let kept = kept(seen);
-    let (volumes, are) = match kept.len() {
+/// Adds to the message which volumes are kept although their ordinals have left the StatefulSet.
+pub fn with_kept_volumes(
+    snapshot: &Snapshot,
+    mut completion: OperationSummary,
+) -> OperationSummary {
+    let kept_pods = pods_with_kept_volumes(snapshot);
+    let (volumes, are) = match kept_pods.len() {
         0 => return completion,
         1 => ("volume", "is"),
         _ => ("volumes", "are"),
     };
+
     completion.message = format!(
         "{}; the {volumes} of {} {are} kept.",
         completion.message.trim_end_matches('.'),
-        kept.join(", ")
+        kept_pods.join(", ")
     );
-    if are_comparable(seen) {
-        completion.plugin(&format!("pvc prune {}", seen.target.name))
+
+    if can_compare_volumes(snapshot) {
+        completion.suggest_plugin(&format!("pvc prune {}", snapshot.target.name))
     } else {
         completion
     }

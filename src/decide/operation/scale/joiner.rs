@@ -5,30 +5,36 @@
 
 use uuid::Uuid;
 
-use crate::decide::operation::action::{Action, Range};
-use crate::decide::operation::gates::{galera, is_to_delete, synced};
-use crate::decide::operation::plan::{Begun, Step};
-use crate::model::galera::Groups;
+use crate::decide::operation::checks::gates::{
+    galera_state_of, should_delete_pod, verify_member_synced,
+};
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::{StartedStep, Step};
+use crate::model::galera::GaleraComponents;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::LocalState;
 
 /// The steps that have to precede the removal of the highest ordinal of `range`. `None`: it is not
 /// the only member that is unfinished, so the abort has to wait.
-pub fn steps_before_removal(snapshot: &Snapshot, range: Range, history: Uuid) -> Option<Vec<Step>> {
+pub fn steps_before_removal(
+    snapshot: &Snapshot,
+    range: OrdinalRange,
+    state_uuid: Uuid,
+) -> Option<Vec<Step>> {
     let joiner = range.ordinals().next_back()?;
-    let mut remaining = range.with(range.replicas - 1).ordinals();
-    let groups = Groups::of(snapshot);
-    let [component] = groups.primaries().collect::<Vec<_>>()[..] else {
+    let mut remaining = range.with_replicas(range.replicas - 1).ordinals();
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let [component] = groups.primary_components().collect::<Vec<_>>()[..] else {
         return None;
     };
 
     let has_all_data = |ordinal: Ordinal| {
-        let state = galera(snapshot, ordinal).map(|galera| &galera.status.local_state);
+        let state = galera_state_of(snapshot, ordinal).map(|galera| &galera.status.local_state);
         component.ordinals.contains(&ordinal)
             && matches!(state, Some(LocalState::Synced | LocalState::DonorDesynced))
     };
-    if component.state_uuid != history || has_all_data(joiner) || !remaining.all(has_all_data) {
+    if component.state_uuid != state_uuid || has_all_data(joiner) || !remaining.all(has_all_data) {
         return None;
     }
 
@@ -38,8 +44,8 @@ pub fn steps_before_removal(snapshot: &Snapshot, range: Range, history: Uuid) ->
     }
 
     let ordinal = Ordinal(range.start);
-    let former = weight_of(snapshot, ordinal)?;
-    let weight = former + quorum.total();
+    let former_weight = weight_of(snapshot, ordinal)?;
+    let weight = former_weight + quorum.total_weight();
     let pod = snapshot.pod_name(ordinal);
     let description = format!(
         "set pc.weight of {pod} to {weight}: otherwise it would lose the quorum when {} is stopped during its SST",
@@ -48,26 +54,28 @@ pub fn steps_before_removal(snapshot: &Snapshot, range: Range, history: Uuid) ->
     let step = Step::new(
         format!("raise the weight of {pod}"),
         description,
-        Action::SetWeight { ordinal, weight },
+        Action::SetQuorumWeight { ordinal, weight },
     );
     Some(vec![Step {
-        undo: Some(Action::SetWeight {
+        undo_action: Some(Action::SetQuorumWeight {
             ordinal,
-            weight: former,
+            weight: former_weight,
         }),
         ..step
     }])
 }
 
-/// Deletes the pod of a joiner that has left the range. The controller would give it the whole
-/// grace period, and with `OrderedReady` would not delete it while its donor is not Ready.
-pub fn deletion_step(snapshot: &Snapshot, range: Range, history: Uuid) -> Option<Step> {
+/// The step that deletes the pod of a joiner that has left the range. The controller would give it
+/// the whole grace period, and with `OrderedReady` would not delete it while its donor is not
+/// Ready.
+pub fn deletion_step(snapshot: &Snapshot, range: OrdinalRange, state_uuid: Uuid) -> Option<Step> {
     let joiner = Ordinal(range.end());
     let member = snapshot.members.get(&joiner)?;
-    let is_due = is_to_delete(snapshot, member) && synced(snapshot, joiner, history).is_err();
+    let should_delete = should_delete_pod(snapshot, member)
+        && verify_member_synced(snapshot, joiner, state_uuid).is_err();
 
     let pod = snapshot.pod_name(joiner);
-    is_due.then(|| {
+    should_delete.then(|| {
         let description = format!("delete the pod {pod}: its SST is cancelled");
         Step::new(
             format!("delete {pod}"),
@@ -80,9 +88,11 @@ pub fn deletion_step(snapshot: &Snapshot, range: Range, history: Uuid) -> Option
 }
 
 /// Restores the weight that [`steps_before_removal`] has raised, if the server still has it.
-pub fn weight_restoration_step(snapshot: &Snapshot, begun: &[Begun]) -> Option<Step> {
-    begun.iter().find_map(|step| {
-        let (Action::SetWeight { ordinal, weight }, Some(undo)) = (&step.act, &step.undo) else {
+pub fn weight_restoration_step(snapshot: &Snapshot, begun_steps: &[StartedStep]) -> Option<Step> {
+    begun_steps.iter().find_map(|step| {
+        let (Action::SetQuorumWeight { ordinal, weight }, Some(undo)) =
+            (&step.action, &step.undo_action)
+        else {
             return None;
         };
 
@@ -98,7 +108,7 @@ pub fn weight_restoration_step(snapshot: &Snapshot, begun: &[Begun]) -> Option<S
 }
 
 fn weight_of(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u32> {
-    galera(snapshot, ordinal)?
+    galera_state_of(snapshot, ordinal)?
         .options
         .get("pc.weight")?
         .parse()

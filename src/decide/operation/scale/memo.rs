@@ -5,89 +5,99 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::operation::formation::Formation;
-use crate::decide::operation::plan::Loss;
+use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::operation::plan::LossToken;
 use crate::model::names::Ordinal;
 
-/// What the user requests.
+/// What the user requests with `scale`.
 #[derive(Clone, Debug)]
 pub struct ScaleRequest {
     pub replicas: u32,
-    /// The number that is required now (`--current-replicas`).
-    pub current: Option<u32>,
-    pub volumes: Volumes,
-    /// What may be lost, in the words of the refusal that named it.
-    pub accepted: Option<Loss>,
+    /// The number of replicas that the cluster must have now (`--current-replicas`).
+    pub expected_replicas: Option<u32>,
+    pub existing_volumes: ExistingVolumePolicy,
+    /// The data loss that the user accepts, spelled as in the refusal that named it.
+    pub accepted_loss: Option<LossToken>,
 }
 
 impl ScaleRequest {
-    pub fn flags(&self) -> String {
-        let volumes = match self.volumes {
-            Volumes::Refuse => "",
-            Volumes::Reuse => " --reuse-pvcs",
-            Volumes::Prune => " --prune-pvcs",
+    pub fn command_line_flags(&self) -> String {
+        let volume_flag = match self.existing_volumes {
+            ExistingVolumePolicy::Refuse => "",
+            ExistingVolumePolicy::Reuse => " --reuse-pvcs",
+            ExistingVolumePolicy::Prune => " --prune-pvcs",
         };
-        format!(" --replicas {}{volumes}", self.replicas)
+        format!(" --replicas {}{volume_flag}", self.replicas)
     }
 }
 
-/// A scale operation.
+/// A scale of a plain StatefulSet, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Scale {
     /// The desired number of members.
     pub replicas: u32,
     /// The state UUID of a Galera cluster. `None`: asynchronous replication.
-    pub history: Option<Uuid>,
-    pub volumes: Volumes,
+    #[serde(rename = "history")]
+    pub state_uuid: Option<Uuid>,
+    #[serde(rename = "volumes")]
+    pub existing_volumes: ExistingVolumePolicy,
     /// PVCs that already existed at the new ordinals when the operation began, with their uids.
     #[serde(default)]
-    pub stale: BTreeMap<String, String>,
+    #[serde(rename = "stale")]
+    pub stale_claims: BTreeMap<String, String>,
     /// How new replicas get their data.
     #[serde(default)]
-    pub seeding: Option<Seeding>,
-    /// The highest end that the range ever had: this operation may have created the PVCs below it.
-    pub reached: u32,
+    pub seeding: Option<ReplicaSeeding>,
+    /// The highest end that the ordinal range has had. This operation may have created the PVCs
+    /// below it.
+    #[serde(rename = "reached")]
+    pub highest_end: u32,
     /// The data loss that the user has accepted.
     #[serde(default)]
-    pub accepted: Option<Loss>,
+    #[serde(rename = "accepted")]
+    pub accepted_loss: Option<LossToken>,
 }
 
 impl Scale {
     /// Each loss that the user has accepted.
-    pub(super) fn accepts(&self) -> impl Iterator<Item = &str> {
-        self.accepted
+    pub(super) fn accepted_losses(&self) -> impl Iterator<Item = &str> {
+        self.accepted_loss
             .iter()
-            .flat_map(Loss::parts)
-            .flat_map(|words| words.split(','))
+            .flat_map(LossToken::parts)
+            .flat_map(|part| part.split(','))
     }
 }
 
 /// What becomes of volumes that already exist at the new ordinals (safety D5).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Volumes {
+pub enum ExistingVolumePolicy {
     /// The operation is refused.
     #[default]
     Refuse,
     Reuse,
-    /// They are deleted.
+    /// The volumes are deleted.
     Prune,
 }
 
-/// What new replicas replicate from, and what was created for them.
+/// How new replicas get their data: what they replicate from, and what has been created for them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Seeding {
-    pub formation: Formation,
-    /// The lowest ordinal that is new.
-    pub first: u32,
-    /// The value of [`super::MADE_BY`] on PVCs of this operation.
-    pub mark: String,
-    /// PVCs that it has created, with their uids.
+pub struct ReplicaSeeding {
+    pub formation: ExpectedTopology,
+    #[serde(rename = "first")]
+    pub first_new_ordinal: u32,
+    /// The value of the annotation [`super::CREATED_BY_ANNOTATION`] on the PVCs that this operation
+    /// creates.
+    #[serde(rename = "mark")]
+    pub operation_id: String,
+    /// The names and uids of the PVCs that this operation has created.
     #[serde(default)]
-    pub made: BTreeMap<String, String>,
+    #[serde(rename = "made")]
+    pub created_claims: BTreeMap<String, String>,
     /// Ordinals whose volumes have a complete copy.
     #[serde(default)]
-    pub seeded: BTreeSet<Ordinal>,
+    #[serde(rename = "seeded")]
+    pub seeded_ordinals: BTreeSet<Ordinal>,
 }

@@ -1,24 +1,25 @@
 //! `scale`: adds or removes members, one at a time (safety B5, D1, D2).
 //!
-//! The highest ordinal is removed first, none that the others need, and its volume stays. A new member is added when all others are
-//! Synced with exactly each other. A volume that already exists at a new ordinal is read first ([`stale`], safety D5). During the
-//! operation and its abort, Kubernetes deletes no volume of a removed pod (safety B2).
+//! The highest ordinal is removed first, never a member that the others need, and its volume stays.
+//! A new member is added when all others are Synced with exactly each other. A volume that already
+//! exists at a new ordinal is read first (safety D5). During the operation and its abort,
+//! Kubernetes deletes no volume of a removed pod (safety B2).
 
-mod back;
+mod abort;
 pub(super) mod completion;
-mod inwards;
+mod galera_volumes;
+mod health;
 mod joiner;
-mod kind;
-mod left;
 mod memo;
-mod outwards;
 mod probes;
+mod replica_volumes;
+mod scale_in;
+mod scale_out;
 mod seeding;
-mod stale;
 pub(super) mod steps;
 #[cfg(test)]
 mod tests;
-mod whole;
+mod unsupported;
 
 use std::collections::BTreeMap;
 
@@ -30,76 +31,93 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::action::{Action, Range};
-use super::beginning::Beginning;
-use super::bootstrapping::second_cluster;
-use super::gates::{LEAVE, changed_outside, galera, leaving, observed, wait};
-use super::learned::Learned;
+use super::checks::gates::{
+    SHUTDOWN_TIMEOUT, check_external_changes, galera_state_of, pod_outside_range,
+    require_complete_snapshot, wait_decision,
+};
+use super::checks::preflight::{ORDINAL_LIMIT, refuse_pending_pvc_deletion_for};
+use super::galera::bootstrap_sequence::second_cluster_refusal;
+use super::galera::stop::when_scaled_changed_refusal;
 use super::manager::refusals;
-use super::memo::Memo;
-use super::plan::{Begun, Decision, Plan, Refusal, Step};
-use super::preflight::{MOST_ORDINALS, going};
-use super::procedure::{Completion, Procedure};
-use super::stop::deletes_again;
-use super::stopped::Stopped;
-use super::undo::set_back;
+use super::plan::action::{Action, OrdinalRange};
+use super::plan::action_results::ActionResults;
+use super::plan::begin_decision::BeginDecision;
+use super::plan::memo::Memo;
+use super::plan::procedure::{OperationSummary, Procedure};
+use super::plan::stop_record::ClusterStopRecord;
+use super::plan::undo::step_to_match_pods;
+use super::plan::{Decision, Plan, Refusal, StartedStep, Step};
 
-use steps::{around, members, not_now};
-use whole::whole;
+use health::ensure_members_healthy;
+use steps::{format_member_count, unhealthy_cluster_refusal, with_retention_steps};
 
-pub use memo::{Scale, ScaleRequest, Volumes};
-pub(super) use seeding::gives;
-pub use seeding::{MADE_BY, claim};
-pub use steps::kept;
+pub use memo::{ExistingVolumePolicy, Scale, ScaleRequest};
+pub(super) use seeding::datadir_if_copyable;
+pub use seeding::{CREATED_BY_ANNOTATION, build_claim_manifest};
 
-/// The refusals that do not depend on the servers.
-pub(super) fn refused(number: &ScaleRequest, seen: &Snapshot) -> Option<Refusal> {
-    let now = Range::of(&seen.objects.stateful_set);
-    refusals::scale(seen, now, number.replicas).or_else(|| not_to(seen, now, number))
+/// Refuses a scale for reasons that do not depend on the servers.
+pub(super) fn scale_request_refusal(
+    request: &ScaleRequest,
+    snapshot: &Snapshot,
+) -> Option<Refusal> {
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    refusals::operator_scale_refusal(snapshot, current, request.replicas)
+        .or_else(|| replica_count_refusal(snapshot, current, request))
 }
 
-pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<Scale>, Why> {
-    let now = Range::of(&seen.objects.stateful_set);
-    if number.replicas == now.replicas {
-        return Ok(Beginning::Nothing(format!(
+pub(super) fn begin_scale(
+    request: &ScaleRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Scale>, Why> {
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    if request.replicas == current.replicas {
+        return Ok(BeginDecision::NothingToDo(format!(
             "{} has {} already: there is nothing to do",
-            seen.target.name,
-            members(now.replicas)
+            snapshot.target.name,
+            format_member_count(current.replicas)
         )));
     }
-    observed(seen)?;
-    let out = number.replicas > now.replicas;
+
+    require_complete_snapshot(snapshot)?;
+    let is_scale_out = request.replicas > current.replicas;
     let mut seeding = None;
-    let topology = match Topology::of(seen) {
-        // Its replicas are outside of this StatefulSet, and another pod in it would not become one.
+    let topology = match Topology::from_snapshot(snapshot) {
+        // The replicas of this server are outside the StatefulSet, and another pod in it would not
+        // become one.
         Topology::Replication {
             primary: Primary::Pod(_),
-        } if now.replicas == 1 => Topology::Single,
+        } if current.replicas == 1 => Topology::Single,
         topology => topology,
     };
-    let history = match topology {
-        Topology::Galera => match history(seen, now) {
-            Ok(history) => Some(history),
-            Err(why) => return Ok(Beginning::Refuse(not_now(seen, [why]))),
+
+    let state_uuid = match topology {
+        Topology::Galera => match cluster_state_uuid(snapshot, current) {
+            Ok(state_uuid) => Some(state_uuid),
+            Err(why) => {
+                return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
+                    snapshot,
+                    [why],
+                )));
+            }
         },
         Topology::Replication { .. } => {
-            if out {
-                match seeding::begin(seen, number, now)? {
-                    Ok(begun) => seeding = Some(begun),
-                    Err(refusal) => return Ok(Beginning::Refuse(refusal)),
+            if is_scale_out {
+                match seeding::prepare_seeding(snapshot, request, current)? {
+                    Ok(new_seeding) => seeding = Some(new_seeding),
+                    Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
                 }
             }
             None
         }
         // The volumes of earlier replicas show how they replicated.
         Topology::Single
-            if out
-                && number.volumes == Volumes::Reuse
-                && left::there(seen, now, number.replicas)? =>
+            if is_scale_out
+                && request.existing_volumes == ExistingVolumePolicy::Reuse
+                && replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)? =>
         {
-            match seeding::begin(seen, number, now)? {
-                Ok(begun) => seeding = Some(begun),
-                Err(refusal) => return Ok(Beginning::Refuse(refusal)),
+            match seeding::prepare_seeding(snapshot, request, current)? {
+                Ok(new_seeding) => seeding = Some(new_seeding),
+                Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
             }
             None
         }
@@ -109,168 +127,217 @@ pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<
             ));
         }
         other => {
-            return Ok(Beginning::Refuse(kind::not_scaled(
-                seen,
-                &other,
-                number.replicas,
-            )));
+            return Ok(BeginDecision::Refuse(
+                unsupported::unscalable_topology_refusal(snapshot, &other, request.replicas),
+            ));
         }
     };
+
     let mut scale = Scale {
-        replicas: number.replicas,
-        history,
-        volumes: number.volumes,
-        stale: BTreeMap::new(),
+        replicas: request.replicas,
+        state_uuid,
+        existing_volumes: request.existing_volumes,
+        stale_claims: BTreeMap::new(),
         seeding,
-        reached: now.end(),
-        accepted: number.accepted.clone(),
+        highest_end: current.end(),
+        accepted_loss: request.accepted_loss.clone(),
     };
-    if let Some(pod) = leaving(seen, now) {
+
+    if let Some(pod) = pod_outside_range(snapshot, current) {
         let why = format!(
             "{} still exists, but its ordinal is not in the StatefulSet any more",
             pod.name
         );
-        return Ok(Beginning::Refuse(not_now(seen, [why])));
+        return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
+            snapshot,
+            [why],
+        )));
     }
-    if let Err(why) = whole(seen, &scale, now) {
-        return Ok(Beginning::Refuse(not_now(seen, [why])));
+    if let Err(why) = ensure_members_healthy(snapshot, &scale, current) {
+        return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
+            snapshot,
+            [why],
+        )));
     }
-    let refusal = if out {
-        stale::begin(seen, number, &mut scale, now)?
+
+    let refusal = if is_scale_out {
+        galera_volumes::record_stale_claims(snapshot, request, &mut scale, current)?
     } else {
-        inwards::begin(seen, &scale, now)?
+        scale_in::scale_in_refusal(snapshot, &scale, current)?
     };
     Ok(match refusal {
-        Some(refusal) => Beginning::Refuse(refusal),
-        None => Beginning::of(seen, scale),
+        Some(refusal) => BeginDecision::Refuse(refusal),
+        None => BeginDecision::from_snapshot(snapshot, scale),
     })
 }
 
-fn not_to(seen: &Snapshot, now: Range, number: &ScaleRequest) -> Option<Refusal> {
-    if let Some(expected) = number.current.filter(|expected| *expected != now.replicas) {
-        return Some(kind::other_number(seen, now, expected));
+fn replica_count_refusal(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    request: &ScaleRequest,
+) -> Option<Refusal> {
+    if let Some(expected) = request
+        .expected_replicas
+        .filter(|expected| *expected != current.replicas)
+    {
+        return Some(unsupported::unexpected_replicas_refusal(
+            snapshot, current, expected,
+        ));
     }
-    if number.replicas == 0 {
-        return Some(kind::to_zero(seen));
+    if request.replicas == 0 {
+        return Some(unsupported::scale_to_zero_refusal(snapshot));
     }
-    if now.replicas == 0 {
+    if current.replicas == 0 {
         return Some(
-            not_now(seen, ["spec.replicas: 0".to_owned()])
-                .plugin(&format!("start {}", seen.target.name)),
+            unhealthy_cluster_refusal(snapshot, ["spec.replicas: 0".to_owned()])
+                .suggest_plugin(&format!("start {}", snapshot.target.name)),
         );
     }
-    (now.with(number.replicas).end() > MOST_ORDINALS).then(|| kind::too_many(seen, number.replicas))
+    (current.with_replicas(request.replicas).end() > ORDINAL_LIMIT)
+        .then(|| unsupported::too_many_members_refusal(snapshot, request.replicas))
 }
 
-/// The state UUID of the cluster.
-fn history(seen: &Snapshot, now: Range) -> Result<Uuid, String> {
-    let first = Ordinal(now.start);
-    let history = galera(seen, first).map(|galera| galera.status.cluster_state_uuid);
-    history
-        .filter(|history| !history.is_nil())
-        .ok_or_else(|| format!("{} reports no state UUID", seen.pod_name(first)))
+fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid, String> {
+    let first = Ordinal(current.start);
+    let state_uuid =
+        galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
+    state_uuid
+        .filter(|state_uuid| !state_uuid.is_nil())
+        .ok_or_else(|| format!("{} reports no state UUID", snapshot.pod_name(first)))
 }
 
 impl Procedure for Scale {
-    fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        decide(seen, memo, self)
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        decide_scale(snapshot, memo, self)
     }
 
-    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        completion::scaled(seen, self.history.is_some())
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        completion::scale_completion(snapshot, self.state_uuid.is_some())
     }
 
-    fn abort_summary(&self, seen: &Snapshot, _memo: &Memo, reverted: Completion) -> Completion {
-        completion::with_kept(seen, reverted)
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        reverted: OperationSummary,
+    ) -> OperationSummary {
+        completion::with_kept_volumes(snapshot, reverted)
     }
 
-    fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
-        back::back(seen, memo, self, begun)
+    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, begun: &[StartedStep]) -> Decision {
+        abort::plan_scale_abort(snapshot, memo, self, begun)
     }
 
-    fn settled(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Option<Step> {
-        set_back(seen, memo, begun, back::without_unscheduled(seen, memo))
+    fn revert_after_timeout(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        begun: &[StartedStep],
+    ) -> Option<Step> {
+        step_to_match_pods(
+            snapshot,
+            memo,
+            begun,
+            abort::range_without_unscheduled_pod(snapshot, memo),
+        )
     }
 
-    fn members(&self) -> Option<u32> {
+    fn desired_members(&self) -> Option<u32> {
         Some(self.replicas)
     }
 
-    fn begins(&mut self, step: &Step, _at: Timestamp) {
-        if let Some((_, to)) = step.act.range() {
-            self.reached = self.reached.max(to.end());
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        if let Some((_, to)) = step.action.range_change() {
+            self.highest_end = self.highest_end.max(to.end());
         }
     }
 
-    fn learns(&mut self, act: &Action, learned: &Learned, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
         let Some(seeding) = &mut self.seeding else {
             return;
         };
-        match act {
-            Action::Claim { ordinal, .. } => {
-                seeding.made.extend(learned.claims.clone());
-                seeding.seeded.remove(ordinal);
+        match action {
+            Action::CreatePvcs { ordinal, .. } => {
+                seeding.created_claims.extend(learned.created_pvcs.clone());
+                seeding.seeded_ordinals.remove(ordinal);
             }
-            Action::Seed { ordinal, .. } => drop(seeding.seeded.insert(*ordinal)),
+            Action::SeedVolume { ordinal, .. } => {
+                seeding.seeded_ordinals.insert(*ordinal);
+            }
             _ => {}
         }
     }
 
-    fn adopts(&mut self, seen: &Snapshot, begun: &[Begun]) -> bool {
-        let seeded = begun.iter().filter_map(|step| match step.act {
-            Action::Claim { ordinal, .. } => Some(ordinal),
+    fn adopt_external_changes(&mut self, snapshot: &Snapshot, begun_steps: &[StartedStep]) -> bool {
+        let seeded = begun_steps.iter().filter_map(|step| match step.action {
+            Action::CreatePvcs { ordinal, .. } => Some(ordinal),
             _ => None,
         });
-        self.adopt(seen, &seeded.collect())
+        self.adopt_new_claims(snapshot, &seeded.collect())
     }
 }
 
-fn decide(seen: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> {
-    let (set, now) = (
-        &seen.objects.stateful_set,
-        Range::of(&seen.objects.stateful_set),
-    );
-    if let Some(stray) = &memo.stray {
-        return Ok(Decision::Refuse(second_cluster(seen, stray)));
+fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+
+    if let Some(stray) = &memo.second_cluster_step {
+        return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
     }
-    if let Some(decision) = changed_outside(seen, memo) {
+    if let Some(decision) = check_external_changes(snapshot, memo) {
         return Ok(decision);
     }
-    if let Some(step) = outwards::stop_second(seen, memo, now) {
-        return Ok(Decision::Go(Plan {
+    if let Some(step) = scale_out::stop_second_cluster_step(snapshot, memo, current) {
+        return Ok(Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         }));
     }
-    let there = now.replicas == scale.replicas;
-    if set.deletes_claims_when_scaled && !there && !(memo.deleted_claims && now == memo.range) {
-        // This operation set it to Retain before it changed the range, so another client has set it back to Delete.
-        return Ok(Decision::Refuse(deletes_again(seen)));
+
+    let has_desired_size = current.replicas == scale.replicas;
+    if set.deletes_claims_when_scaled
+        && !has_desired_size
+        && !(memo.was_when_scaled_delete && current == memo.original_range)
+    {
+        // This operation set `whenScaled` to Retain before it changed the range, so another client
+        // has set it back to Delete.
+        return Ok(Decision::Refuse(when_scaled_changed_refusal(snapshot)));
     }
-    if let Some(refusal) = going(seen, |ordinal| set.wants(ordinal))? {
+    if let Some(refusal) =
+        refuse_pending_pvc_deletion_for(snapshot, |ordinal| set.includes_ordinal(ordinal))?
+    {
         return Ok(Decision::Refuse(refusal));
     }
-    if let Some(pod) = leaving(seen, now) {
-        return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
+    if let Some(pod) = pod_outside_range(snapshot, current) {
+        return Ok(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
     }
-    if now.replicas > scale.replicas {
-        return inwards::next(seen, memo, scale, now);
+
+    if current.replicas > scale.replicas {
+        return scale_in::decide_scale_in(snapshot, memo, scale, current);
     }
     if let Some(decision) = scale
         .seeding
         .as_ref()
-        .and_then(|seeding| seeding::newest(seen, memo, seeding, now))
+        .and_then(|seeding| seeding::check_newest_replica(snapshot, memo, seeding, current))
     {
         return Ok(decision);
     }
-    if !there {
-        return outwards::next(seen, memo, scale, now);
+    if !has_desired_size {
+        return scale_out::decide_scale_out(snapshot, memo, scale, current);
     }
-    Ok(match whole(seen, scale, now) {
-        Err(why) => outwards::waits(seen, memo, scale, now, why),
-        Ok(()) => match around(seen, memo, Vec::new()) {
+
+    Ok(match ensure_members_healthy(snapshot, scale, current) {
+        Err(why) => scale_out::wait_for_new_member(snapshot, memo, scale, current, why),
+        Ok(()) => match with_retention_steps(snapshot, memo, Vec::new()) {
             steps if steps.is_empty() => Decision::Done,
-            steps => Decision::Go(Plan {
+            steps => Decision::Proceed(Plan {
                 steps,
                 ..Plan::default()
             }),

@@ -5,17 +5,17 @@ use serde_json::json;
 
 use crate::decide::operation::plan::Refusal;
 use crate::decide::rules::{galera, kubernetes};
-use crate::decide::verdict::verdict;
-use crate::model::kubernetes::{Handler, Layout, Probe, UpdateStrategy};
+use crate::decide::verdict::compute_verdict;
+use crate::model::kubernetes::{PodLayout, Probe, ProbeHandler, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::Bytes;
+use crate::model::transfer::ByteSize;
 
 /// The time for an SST that the printed patch allows, in seconds.
-const GENEROUS_SECONDS: u32 = 3 * 3600;
+const SST_ALLOWANCE_SECONDS: u32 = 3 * 3600;
 
 /// The probe that the kubelet runs first after a start, and its name.
-fn first_probe(layout: &Layout) -> Option<(&'static str, &Probe)> {
+fn first_probe(layout: &PodLayout) -> Option<(&'static str, &Probe)> {
     let startup = layout
         .startup_probe
         .as_ref()
@@ -26,11 +26,13 @@ fn first_probe(layout: &Layout) -> Option<(&'static str, &Probe)> {
         .map(|probe| ("liveness", probe)))
 }
 
-/// The warning for the plan. The speed of the SST is not known before it runs.
-pub fn warning(snapshot: &Snapshot) -> Option<String> {
+/// The warning for the plan that a probe may kill a new member during its SST. The speed of the SST
+/// is not known before it runs.
+pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
     let (kind, probe) = first_probe(&snapshot.objects.stateful_set.layout)?;
-    let expects_sst = matches!(&probe.handler, Handler::Exec(command) if command.contains("sst"));
-    if expects_sst || probe.patience() >= GENEROUS_SECONDS {
+    let expects_sst =
+        matches!(&probe.handler, ProbeHandler::Exec(command) if command.contains("sst"));
+    if expects_sst || probe.seconds_until_kill() >= SST_ALLOWANCE_SECONDS {
         return None;
     }
 
@@ -39,8 +41,8 @@ pub fn warning(snapshot: &Snapshot) -> Option<String> {
         .filter_map(|member| member.files.known().ok()?.data_bytes)
         .max();
     let required_speed = size.map(|bytes| {
-        let per_second = bytes.div_ceil(u64::from(probe.patience().max(1)));
-        format!(", which requires up to {}/s", Bytes(per_second))
+        let per_second = bytes.div_ceil(u64::from(probe.seconds_until_kill().max(1)));
+        format!(", which requires up to {}/s", ByteSize(per_second))
     });
     let outage = if snapshot.objects.stateful_set.replicas == 1 {
         " After each kill, the only member has no quorum until the new one has restarted."
@@ -50,60 +52,61 @@ pub fn warning(snapshot: &Snapshot) -> Option<String> {
     Some(format!(
         "If the {kind} probe needs a connection to the server, it kills a new member {} s after its \
          start. The SST must be complete by then{}: otherwise give the probe more time first.{outage}",
-        probe.patience(),
+        probe.seconds_until_kill(),
         required_speed.unwrap_or_default()
     ))
 }
 
 /// The forecast that a probe will interrupt the running SST of `joiner`.
-pub fn predicted_kill(snapshot: &Snapshot, joiner: Ordinal) -> Option<String> {
+pub fn predict_probe_kill(snapshot: &Snapshot, joiner: Ordinal) -> Option<String> {
     let pod = snapshot.pod_name(joiner);
-    let mut findings = verdict(snapshot).findings.into_iter();
+    let mut findings = compute_verdict(snapshot).findings.into_iter();
     findings
         .find(|finding| finding.rule == &galera::PROBE_WILL_KILL && finding.pods.contains(&pod))
         .map(|finding| finding.summary)
 }
 
 /// The refusal to wait any longer once a probe has killed `joiner`. `replicas`: the desired number.
-pub fn refuse_after_kill(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -> Option<Refusal> {
+pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let pod = snapshot.members.get(&joiner)?.pod.as_ref()?;
 
     // Events outlive their pod, so without a restart they may be of an earlier attempt.
-    let server = pod
+    let database_container = pod
         .containers
         .iter()
-        .find(|container| container.name == set.layout.container);
-    server.filter(|container| container.restarts > 0)?;
-    let mut findings = verdict(snapshot).findings.into_iter();
+        .find(|container| container.name == set.layout.server_container);
+    database_container.filter(|container| container.restart_count > 0)?;
+    let mut findings = compute_verdict(snapshot).findings.into_iter();
     let finding = findings.find(|finding| {
         finding.rule == &kubernetes::PROBE_KILLS && finding.pods.contains(&pod.name)
     })?;
 
     let name = &set.name;
-    let mut container = json!({"name": set.layout.container});
+    let mut container = json!({"name": set.layout.server_container});
     if let Some(probe) = &set.layout.startup_probe {
-        let failures = GENEROUS_SECONDS / probe.period.max(1);
-        container["startupProbe"] = json!({"failureThreshold": failures.max(probe.failures)});
+        let failures = SST_ALLOWANCE_SECONDS / probe.period_seconds.max(1);
+        container["startupProbe"] =
+            json!({"failureThreshold": failures.max(probe.failure_threshold)});
     }
     if set.layout.liveness_probe.is_some() && finding.summary.contains("liveness") {
-        container["livenessProbe"] = json!({"initialDelaySeconds": GENEROUS_SECONDS});
+        container["livenessProbe"] = json!({"initialDelaySeconds": SST_ALLOWANCE_SECONDS});
     }
     let patch = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
 
     let advice = "Each restart begins the SST again. Remove the new member, and give the probe more \
                   time: Kubernetes then restarts the members one by one.";
     let mut refusal = Refusal {
-        by_hand: Vec::new(),
-        ..Refusal::of(&finding)
+        suggested_commands: Vec::new(),
+        ..Refusal::from_finding(&finding)
     }
-    .because([advice.to_owned()])
-    .plugin(&format!("operation abort {name}"))
-    .kubectl(&format!("patch statefulset {name} -p {patch}"));
+    .with_evidence([advice.to_owned()])
+    .suggest_plugin(&format!("operation abort {name}"))
+    .suggest_kubectl(&format!("patch statefulset {name} -p {patch}"));
     if set.update_strategy != UpdateStrategy::OnDelete {
-        refusal = refusal.kubectl(&format!("rollout status statefulset {name}"));
+        refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
     }
-    Some(refusal.plugin(&format!(
+    Some(refusal.suggest_plugin(&format!(
         "scale {name} --replicas {replicas} --reuse-pvcs --timeout 3h"
     )))
 }

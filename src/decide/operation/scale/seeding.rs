@@ -1,13 +1,16 @@
-//! Creates new replicas: first the PVCs, then a copy of a healthy replica on them, and only then the pod. A server that started without
-//! data would stop with error 1236, or lack rows without an error (safety D2, D5).
+//! Creates new replicas: first the PVCs, then a copy of a healthy replica on them, and only then
+//! the pod. A server that started without data would stop with error 1236, or lack rows without an
+//! error (safety D2, D5).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::decide::operation::action::{Action, Range};
-use crate::decide::operation::formation::{Formation, LAG, keeps_up, lag, server};
-use crate::decide::operation::memo::Memo;
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, responding_server, verify_lag_within,
+};
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
@@ -15,142 +18,164 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::left::{self, LeftoverHandling};
-use super::memo::{Scale, ScaleRequest, Seeding, Volumes};
-use super::outwards;
-use super::steps::{around, not_now};
+use super::memo::{ExistingVolumePolicy, ReplicaSeeding, Scale, ScaleRequest};
+use super::replica_volumes::{self, ReplicaVolumePlan};
+use super::scale_out;
+use super::steps::{unhealthy_cluster_refusal, with_retention_steps};
 
 /// The annotation that says which operation created a PVC.
-pub const MADE_BY: &str = "kubectl-mariadb/made-by";
+pub const CREATED_BY_ANNOTATION: &str = "kubectl-mariadb/made-by";
 
-/// Whether new replicas can be seeded, and how.
-pub fn begin(
-    seen: &Snapshot,
-    number: &ScaleRequest,
-    now: Range,
-) -> Result<Result<Seeding, Refusal>, Why> {
-    let formation = match Formation::of(seen, "scale-out", &BTreeSet::new())? {
-        // Its replicas were removed, and are added again.
-        Ok(Formation::Single) => {
-            let primary = Ordinal(now.start);
-            let server = server(seen, primary)
+/// Checks whether new replicas can be seeded, and returns the initial state of the seeding.
+pub fn prepare_seeding(
+    snapshot: &Snapshot,
+    request: &ScaleRequest,
+    current: OrdinalRange,
+) -> Result<Result<ReplicaSeeding, Refusal>, Why> {
+    let formation = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())?
+    {
+        // The replicas of this server were removed earlier, and are added again.
+        Ok(ExpectedTopology::SingleServer) => {
+            let primary = Ordinal(current.start);
+            let server = responding_server(snapshot, primary)
                 .ok_or_else(|| Why::Failed("the only server does not respond".to_owned()))?;
-            Formation::Replication {
+            ExpectedTopology::Replication {
                 primary,
-                writable: !server.read_only,
+                was_writable: !server.read_only,
             }
         }
         Ok(formation) => formation,
         Err(refusal) => return Ok(Err(refusal)),
     };
-    if let Err(why) = formation.within(seen, &BTreeSet::new(), u64::MAX) {
-        return Ok(Err(not_now(seen, [why])));
+
+    if let Err(why) = formation.verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX) {
+        return Ok(Err(unhealthy_cluster_refusal(snapshot, [why])));
     }
-    if let Some(refusal) = left::unchecked(seen, now, number)? {
+    if let Some(refusal) = replica_volumes::uncheckable_volumes_refusal(snapshot, current, request)?
+    {
         return Ok(Err(refusal));
     }
-    let there = left::there(seen, now, number.replicas)?;
-    if !(there && number.volumes == Volumes::Reuse)
-        && let Err(reasons) = donor(seen, formation, now.end())
+
+    let volumes_exist =
+        replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)?;
+    if !(volumes_exist && request.existing_volumes == ExistingVolumePolicy::Reuse)
+        && let Err(reasons) = choose_seed_donor(snapshot, formation, current.end())
     {
-        let name = &seen.target.name;
+        let name = &snapshot.target.name;
         let summary = format!("no replica of {name} can be copied for a new one");
-        let refusal = Refusal::new(&rules::NO_SEED, summary).because(reasons);
-        let reuse = format!("scale {name} --replicas {} --reuse-pvcs", number.replicas);
-        return Ok(Err(refusal.plugin(&if there {
-            reuse
+        let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence(reasons);
+        let reuse_command = format!("scale {name} --replicas {} --reuse-pvcs", request.replicas);
+        return Ok(Err(refusal.suggest_plugin(&if volumes_exist {
+            reuse_command
         } else {
             format!("status {name}")
         })));
     }
-    if let Some(refusal) = unbound(seen, number.replicas, now)? {
+
+    if let Some(refusal) = unbound_claims_refusal(snapshot, request.replicas, current)? {
         return Ok(Err(refusal));
     }
-    let mark = seen.taken.to_string();
-    Ok(Ok(Seeding {
+
+    let operation_id = snapshot.taken_at.to_string();
+    Ok(Ok(ReplicaSeeding {
         formation,
-        first: now.end(),
-        mark,
-        made: BTreeMap::new(),
-        seeded: BTreeSet::new(),
+        first_new_ordinal: current.end(),
+        operation_id,
+        created_claims: BTreeMap::new(),
+        seeded_ordinals: BTreeSet::new(),
     }))
 }
 
-/// Whether all replicas replicate, and the new ones have caught up as far as the others. The lag of the others does not matter: under
-/// load they may always be behind.
+/// Checks that all replicas replicate, and that the new ones have caught up as far as the others.
+/// The lag of the others does not matter: under load they may always be behind.
 ///
 /// # Errors
-/// What is missing, in words that follow "waiting: ".
-pub fn in_step(seen: &Snapshot, seeding: &Seeding) -> Result<(), String> {
-    seeding.formation.within(seen, &BTreeSet::new(), u64::MAX)?;
-    let (old, new): (Vec<Ordinal>, Vec<Ordinal>) = seen
+/// What is missing. The text follows "waiting: ".
+pub fn ensure_new_replicas_caught_up(
+    snapshot: &Snapshot,
+    seeding: &ReplicaSeeding,
+) -> Result<(), String> {
+    seeding
+        .formation
+        .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)?;
+
+    let (old, new): (Vec<Ordinal>, Vec<Ordinal>) = snapshot
         .objects
         .stateful_set
-        .wanted()
-        .partition(|ordinal| ordinal.0 < seeding.first);
-    let usual = old
+        .desired_ordinals()
+        .partition(|ordinal| ordinal.0 < seeding.first_new_ordinal);
+    let allowed_lag = old
         .into_iter()
-        .filter_map(|ordinal| lag(seen, ordinal))
+        .filter_map(|ordinal| replica_lag_seconds(snapshot, ordinal))
         .max()
         .unwrap_or(0)
-        .max(LAG);
+        .max(MAX_LAG_SECONDS);
+
     new.into_iter()
-        .try_for_each(|ordinal| keeps_up(seen, ordinal, usual))
+        .try_for_each(|ordinal| verify_lag_within(snapshot, ordinal, allowed_lag))
 }
 
 /// The refusal if PVCs at the new ordinals have no volume, so that they cannot be read.
-fn unbound(seen: &Snapshot, replicas: u32, now: Range) -> Result<Option<Refusal>, Why> {
-    let (set, name) = (&seen.objects.stateful_set, &seen.target.name);
-    let new = now.end()..now.with(replicas).end();
-    let claims = seen.objects.claims.known().map_err(Clone::clone)?;
-    let there = claims.iter().filter(|claim| claim.volume.is_none());
-    let there = there.filter(|claim| {
+fn unbound_claims_refusal(
+    snapshot: &Snapshot,
+    replicas: u32,
+    current: OrdinalRange,
+) -> Result<Option<Refusal>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &snapshot.target.name;
+    let new_ordinals = current.end()..current.with_replicas(replicas).end();
+    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let unbound_claims = claims.iter().filter(|claim| claim.volume_name.is_none());
+    let unbound_claims = unbound_claims.filter(|claim| {
         set.ordinal_of_claim(&claim.name)
-            .is_some_and(|ordinal| new.contains(&ordinal.0))
+            .is_some_and(|ordinal| new_ordinals.contains(&ordinal.0))
     });
-    let because: Vec<String> = there
+    let because: Vec<String> = unbound_claims
         .map(|claim| format!("PVC {}: {}", claim.name, claim.phase))
         .collect();
+
     Ok((!because.is_empty()).then(|| {
         let summary = format!("PVCs without a volume exist at the ordinals of new replicas of {name}: delete them first");
-        let refusal = Refusal::new(&STALE_VOLUME, summary).because(because);
-        refusal.plugin(&format!("pvc list {name}")).plugin(&format!("pvc prune {name}"))
+        let refusal = Refusal::new(&STALE_VOLUME, summary).with_evidence(because);
+        refusal.suggest_plugin(&format!("pvc list {name}")).suggest_plugin(&format!("pvc prune {name}"))
     }))
 }
 
-/// The replica that is copied, with its data directory: the one with the highest ordinal among those that are not new. The primary is not
-/// copied, so that it has no additional load.
+/// Chooses the replica to copy, and returns it with its data directory: the highest ordinal among
+/// those that are not new. The primary is not copied, to spare it the load.
 ///
 /// # Errors
 /// Why no replica can be copied.
-fn donor(
-    seen: &Snapshot,
-    formation: Formation,
-    first: u32,
+fn choose_seed_donor(
+    snapshot: &Snapshot,
+    formation: ExpectedTopology,
+    first_new_ordinal: u32,
 ) -> Result<(Ordinal, &str), Vec<String>> {
     let mut reasons = Vec::new();
-    let ordinals: Vec<Ordinal> = seen
+    let ordinals: Vec<Ordinal> = snapshot
         .objects
         .stateful_set
-        .wanted()
-        .filter(|ordinal| ordinal.0 < first)
+        .desired_ordinals()
+        .filter(|ordinal| ordinal.0 < first_new_ordinal)
         .collect();
+
     for ordinal in ordinals
         .into_iter()
         .rev()
         .filter(|ordinal| formation.primary() != Some(*ordinal))
     {
-        match gives(seen, ordinal) {
+        match datadir_if_copyable(snapshot, ordinal) {
             Ok(datadir) => return Ok((ordinal, datadir)),
-            Err(why) => reasons.push(format!("{}: {why}", seen.pod_name(ordinal))),
+            Err(why) => reasons.push(format!("{}: {why}", snapshot.pod_name(ordinal))),
         }
     }
+
     Err(reasons)
 }
 
-/// The data directory of a replica, if it can be copied.
-pub fn gives(seen: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
-    let server = server(seen, ordinal).ok_or("it does not respond")?;
+/// The data directory of a replica, or the reason why it cannot be copied.
+pub fn datadir_if_copyable(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
+    let server = responding_server(snapshot, ordinal).ok_or("it does not respond")?;
     let [channel] = &server.channels[..] else {
         return Err(format!(
             "it has {} replication channels, and only one can be copied",
@@ -160,8 +185,9 @@ pub fn gives(seen: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
     if !channel.uses_gtid {
         return Err("it replicates by file and position of the binary log, not by GTID".to_owned());
     }
+
     // A filter that all replicas have is in the configuration, so the copy has it, too.
-    let mut channels = seen
+    let mut channels = snapshot
         .members
         .values()
         .filter_map(|member| member.server.known().ok())
@@ -175,7 +201,8 @@ pub fn gives(seen: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
             "it has a replication filter of its own ({filter}), so it may lack rows"
         ));
     }
-    if let Some(setting) = server.skips_errors.first() {
+
+    if let Some(setting) = server.error_skipping_settings.first() {
         return Err(format!(
             "it skips replication errors ({setting}), so its rows may differ"
         ));
@@ -186,13 +213,14 @@ pub fn gives(seen: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
             channel.delay_seconds
         ));
     }
-    if !server.binlog.logs_replicated && server.binlog.enabled {
+    if !server.binlog.logs_replica_updates && server.binlog.is_enabled {
         return Err(
             "log_slave_updates is OFF, so a copy of it would not log what it replicates either"
                 .to_owned(),
         );
     }
-    let member = &seen.members[&ordinal];
+
+    let member = &snapshot.members[&ordinal];
     member
         .pod
         .as_ref()
@@ -205,131 +233,165 @@ pub fn gives(seen: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
         .map_err(|why| format!("its data directory is unknown: {why}"))
 }
 
-/// The next steps towards more replicas.
-pub fn next(
-    seen: &Snapshot,
+pub fn decide_replica_scale_out(
+    snapshot: &Snapshot,
     memo: &Memo,
     scale: &Scale,
-    seeding: &Seeding,
-    now: Range,
+    seeding: &ReplicaSeeding,
+    current: OrdinalRange,
 ) -> Result<Decision, Why> {
-    if let Err(why) = in_step(seen, seeding) {
-        return Ok(outwards::waits(seen, memo, scale, now, why));
+    if let Err(why) = ensure_new_replicas_caught_up(snapshot, seeding) {
+        return Ok(scale_out::wait_for_new_member(
+            snapshot, memo, scale, current, why,
+        ));
     }
-    let LeftoverHandling {
+
+    let ReplicaVolumePlan {
         mut steps,
-        kept,
+        reused_ordinals,
         losses,
         mut notes,
-    } = match left::next(seen, memo, scale, now)? {
-        Ok(left) => left,
+    } = match replica_volumes::plan_replica_volumes(snapshot, memo, scale, current)? {
+        Ok(volume_plan) => volume_plan,
         Err(decision) => return Ok(decision),
     };
-    let mut giver = None;
-    for replicas in now.replicas..scale.replicas {
-        let range = now.with(replicas);
-        if kept.contains(&Ordinal(range.end())) {
-            steps.push(start(seen, seeding, range, " on its old volume"));
+
+    let mut used_donor = None;
+    for replicas in current.replicas..scale.replicas {
+        let range = current.with_replicas(replicas);
+        if reused_ordinals.contains(&Ordinal(range.end())) {
+            steps.push(start_new_replica_step(
+                snapshot,
+                seeding,
+                range,
+                " on its old volume",
+            ));
             continue;
         }
-        let donor = donor(seen, seeding.formation, seeding.first)
+
+        let donor = choose_seed_donor(snapshot, seeding.formation, seeding.first_new_ordinal)
             .map_err(|reasons| Why::Failed(reasons.join("; ")))?;
-        giver = Some(donor.0);
-        steps.extend(self::steps(seen, seeding, donor, range)?);
+        used_donor = Some(donor.0);
+        steps.extend(self::add_replica_steps(snapshot, seeding, donor, range)?);
     }
-    notes.extend(self::notes(seen, memo, seeding, giver));
-    Ok(Decision::Go(Plan {
-        steps: around(seen, memo, steps),
+
+    notes.extend(self::seeding_notes(snapshot, memo, seeding, used_donor));
+    Ok(Decision::Proceed(Plan {
+        steps: with_retention_steps(snapshot, memo, steps),
         losses,
         notes,
         ..Plan::default()
     }))
 }
 
-/// Of one ordinal.
-fn steps(
-    seen: &Snapshot,
-    seeding: &Seeding,
+/// The remaining steps that add the next ordinal: create its PVCs, copy the data, and start it.
+fn add_replica_steps(
+    snapshot: &Snapshot,
+    seeding: &ReplicaSeeding,
     (donor, datadir): (Ordinal, &str),
-    now: Range,
+    current: OrdinalRange,
 ) -> Result<Vec<Step>, Why> {
-    let ordinal = Ordinal(now.end());
-    let (pod, source) = (seen.pod_name(ordinal), seen.pod_name(donor));
-    let there = seen.objects.claims.known().map_err(Clone::clone)?;
-    let is_made = |name: &String| {
-        let claim = there.iter().find(|claim| claim.name == *name);
+    let ordinal = Ordinal(current.end());
+    let pod = snapshot.pod_name(ordinal);
+    let source = snapshot.pod_name(donor);
+
+    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let is_created = |name: &String| {
+        let claim = claims.iter().find(|claim| claim.name == *name);
         claim.is_some_and(|claim| {
-            seeding.made.get(name) == Some(&claim.uid) && claim.deletion.is_none()
+            seeding.created_claims.get(name) == Some(&claim.uid)
+                && claim.deletion_timestamp.is_none()
         })
     };
-    let made = seen
+    let are_claims_created = snapshot
         .objects
         .stateful_set
-        .server_claims_of(ordinal)
-        .all(|name| is_made(&name));
+        .server_claim_names(ordinal)
+        .all(|name| is_created(&name));
+
     let mut steps = Vec::new();
-    if !made {
-        let say = format!("create the PVCs of {pod}, as large as those of {source}");
+    if !are_claims_created {
+        let description = format!("create the PVCs of {pod}, as large as those of {source}");
         steps.push(Step::new(
             format!("make the volume of {pod}"),
-            say,
-            Action::Claim {
+            description,
+            Action::CreatePvcs {
                 ordinal,
-                like: donor,
-                mark: seeding.mark.clone(),
+                sized_like: donor,
+                operation_marker: seeding.operation_id.clone(),
             },
         ));
     }
-    if !made || !seeding.seeded.contains(&ordinal) {
-        let say = format!(
+    if !are_claims_created || !seeding.seeded_ordinals.contains(&ordinal) {
+        let description = format!(
             "copy the data and the replication settings of {source} to {pod} with mariadb-backup, from pod to pod"
         );
-        let act = Action::Seed {
+        let action = Action::SeedVolume {
             ordinal,
             donor,
             datadir: datadir.to_owned(),
         };
-        steps.push(Step::new(format!("seed {pod}"), say, act));
+        steps.push(Step::new(format!("seed {pod}"), description, action));
     }
-    steps.push(start(seen, seeding, now, ""));
+
+    steps.push(start_new_replica_step(snapshot, seeding, current, ""));
     Ok(steps)
 }
 
-fn start(seen: &Snapshot, seeding: &Seeding, now: Range, how: &str) -> Step {
-    let pod = seen.pod_name(Ordinal(now.end()));
+fn start_new_replica_step(
+    snapshot: &Snapshot,
+    seeding: &ReplicaSeeding,
+    current: OrdinalRange,
+    detail: &str,
+) -> Step {
+    let pod = snapshot.pod_name(Ordinal(current.end()));
     let primary = seeding.formation.primary().map_or_else(
         || "the primary".to_owned(),
-        |primary| seen.pod_name(primary),
+        |primary| snapshot.pod_name(primary),
     );
-    let say =
-        format!("start {pod}{how}, and wait until it replicates from {primary} and has caught up");
-    Step::range(format!("start {pod}"), say, now, now.with(now.replicas + 1))
+    let description = format!(
+        "start {pod}{detail}, and wait until it replicates from {primary} and has caught up"
+    );
+    Step::change_range(
+        format!("start {pod}"),
+        description,
+        current,
+        current.with_replicas(current.replicas + 1),
+    )
 }
 
-/// What has to be done first about the replica that was added last.
-pub fn newest(seen: &Snapshot, memo: &Memo, seeding: &Seeding, now: Range) -> Option<Decision> {
-    let newest = outwards::newest(memo, now)?;
-    let name = seen.pod_name(newest);
-    let replica = server(seen, newest)?;
-    let twin = seen
-        .expected()
+/// Checks the replica that was added last. Refuses if it cannot replicate, and makes it read-only
+/// if necessary.
+pub fn check_newest_replica(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    seeding: &ReplicaSeeding,
+    current: OrdinalRange,
+) -> Option<Decision> {
+    let newest = scale_out::newest_added_ordinal(memo, current)?;
+    let name = snapshot.pod_name(newest);
+    let replica = responding_server(snapshot, newest)?;
+
+    let other_ordinals = snapshot
+        .expected_members()
         .map(|(ordinal, _)| ordinal)
         .filter(|other| *other != newest);
-    let twin = twin
-        .filter_map(|other| Some((other, server(seen, other)?)))
+    let same_server_id = other_ordinals
+        .filter_map(|other| Some((other, responding_server(snapshot, other)?)))
         .find(|(_, other)| other.server_id == replica.server_id);
-    if let Some((twin, other)) = twin {
+    if let Some((duplicate, other)) = same_server_id {
         let summary = format!(
             "{name} has the same server_id as {}: the primary sends data to only one of them",
-            seen.pod_name(twin)
+            snapshot.pod_name(duplicate)
         );
-        return Some(Decision::Refuse(lost(
-            seen,
+        return Some(Decision::Refuse(broken_replica_refusal(
+            snapshot,
             summary,
             format!("server_id of both: {}", other.server_id),
         )));
     }
-    // Errors that do not pass by themselves.
+
+    // Only errors that do not go away by themselves count.
     let error = replica.channels.iter().find_map(|channel| {
         channel
             .sql_error
@@ -338,133 +400,149 @@ pub fn newest(seen: &Snapshot, memo: &Memo, seeding: &Seeding, now: Range) -> Op
     });
     if let Some(error) = error {
         let summary = format!("{name} cannot replicate from the primary");
-        return Some(Decision::Refuse(lost(
-            seen,
+        return Some(Decision::Refuse(broken_replica_refusal(
+            snapshot,
             summary,
             format!("replication of {name}: {} {}", error.code, error.text),
         )));
     }
-    let open = !replica.read_only
+
+    let is_writable_replica = !replica.read_only
         && !replica.channels.is_empty()
         && seeding.formation.primary() != Some(newest);
-    open.then(|| {
-        let say = format!(
+    is_writable_replica.then(|| {
+        let description = format!(
             "make {name} read-only: it is a replica, but its configuration does not set read_only"
         );
         let step = Step {
-            unasked: true,
+            skips_confirmation: true,
             ..Step::new(
                 format!("close {name}"),
-                say,
+                description,
                 Action::MakeReadOnly { ordinal: newest },
             )
         };
-        Decision::Go(Plan {
+        Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         })
     })
 }
 
-fn lost(seen: &Snapshot, summary: String, because: String) -> Refusal {
-    let refusal = Refusal::new(&rules::NO_SEED, summary).because([because]);
-    refusal.plugin(&format!("operation abort {}", seen.target.name))
+fn broken_replica_refusal(snapshot: &Snapshot, summary: String, because: String) -> Refusal {
+    let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence([because]);
+    refusal.suggest_plugin(&format!("operation abort {}", snapshot.target.name))
 }
 
-/// `giver`: the replica that is copied.
-fn notes(seen: &Snapshot, memo: &Memo, seeding: &Seeding, giver: Option<Ordinal>) -> Vec<String> {
+/// The notes for the plan. `used_donor` is the replica that is copied.
+fn seeding_notes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    seeding: &ReplicaSeeding,
+    used_donor: Option<Ordinal>,
+) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(donor) = giver {
-        let used = seen
+    if let Some(donor) = used_donor {
+        let data_bytes = snapshot
             .members
             .get(&donor)
             .and_then(|member| member.files.known().ok())
             .and_then(|disk| disk.data_bytes);
-        let size = used.map_or_else(String::new, |used| format!(", up to {} MiB", used >> 20));
+        let size = data_bytes.map_or_else(String::new, |data_bytes| {
+            format!(", up to {} MiB", data_bytes >> 20)
+        });
         notes.push(format!(
             "The data is copied from {}{size}. That server stays in service and continues to replicate. The copy goes from pod to pod \
              unencrypted, as an SST does; the password of the replication account goes through the API server.",
-            seen.pod_name(donor)
+            snapshot.pod_name(donor)
         ));
     }
+
     if seeding
         .formation
         .primary()
-        .and_then(|primary| server(seen, primary))
+        .and_then(|primary| responding_server(snapshot, primary))
         .is_some_and(|primary| primary.read_only)
     {
         notes.push("The primary is read-only, and stays so.".to_owned());
     }
-    if memo.deleted_claims {
+    if memo.was_when_scaled_delete {
         notes.push(
             "whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume.".to_owned(),
         );
     }
+
     notes
 }
 
-/// Deletes the PVCs that were created for replicas that never started: they have only a copy, or a part of one.
-pub fn unused(seen: &Snapshot, scale: &Scale) -> Vec<Step> {
+/// The steps that delete the PVCs of replicas that never started. They hold only a copy, or a part
+/// of one.
+pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &Scale) -> Vec<Step> {
     let Some(seeding) = &scale.seeding else {
         return Vec::new();
     };
-    let set = &seen.objects.stateful_set;
-    let never = |name: &str| {
+
+    let set = &snapshot.objects.stateful_set;
+    let never_started = |name: &str| {
         set.ordinal_of_claim(name)
-            .is_some_and(|ordinal| ordinal.0 >= scale.reached && !set.wants(ordinal))
+            .is_some_and(|ordinal| ordinal.0 >= scale.highest_end && !set.includes_ordinal(ordinal))
     };
-    let there = seen
+    let claims = snapshot
         .objects
         .claims
         .known()
         .into_iter()
         .flatten()
-        .filter(|claim| claim.deletion.is_none());
-    there
-        .filter(|claim| seeding.made.get(&claim.name) == Some(&claim.uid) && never(&claim.name))
+        .filter(|claim| claim.deletion_timestamp.is_none());
+
+    claims
+        .filter(|claim| {
+            seeding.created_claims.get(&claim.name) == Some(&claim.uid)
+                && never_started(&claim.name)
+        })
         .map(|claim| {
-            let say = format!(
+            let description = format!(
                 "delete PVC {}, which was created for a replica that never started",
                 claim.name
             );
-            let act = Action::DeleteClaim {
+            let action = Action::DeletePvc {
                 name: claim.name.clone(),
                 uid: claim.uid.clone(),
             };
-            Step::new(format!("delete {}", claim.name), say, act)
+            Step::new(format!("delete {}", claim.name), description, action)
         })
         .collect()
 }
 
-/// The PVC of an ordinal as the StatefulSet controller would create it, but as large as `like`. `set`: the object as the API server
-/// returns it.
+/// Builds the PVC of a pod as the StatefulSet controller would, but as large as `example_claim`.
+/// `set` is the StatefulSet as the API server returns it.
 ///
 /// # Errors
-/// Why it cannot be created, as one sentence.
-pub fn claim(
+/// Why the PVC cannot be created, as one sentence.
+pub fn build_claim_manifest(
     set: &Value,
     template: &str,
     pod: &str,
-    like: &Value,
-    mark: &str,
+    example_claim: &Value,
+    operation_id: &str,
 ) -> Result<Value, String> {
     let templates = set["spec"]["volumeClaimTemplates"].as_array();
-    let from = templates
+    let claim_template = templates
         .into_iter()
         .flatten()
-        .find(|one| one["metadata"]["name"] == template);
-    let from =
-        from.ok_or_else(|| format!("the StatefulSet has no volumeClaimTemplate {template}"))?;
-    let size = &like["spec"]["resources"]["requests"]["storage"];
+        .find(|candidate| candidate["metadata"]["name"] == template);
+    let claim_template = claim_template
+        .ok_or_else(|| format!("the StatefulSet has no volumeClaimTemplate {template}"))?;
+    let size = &example_claim["spec"]["resources"]["requests"]["storage"];
     if size.is_null() {
         return Err(format!(
             "the size of the PVC {template} of the copied replica is unknown"
         ));
     }
-    let mut metadata =
-        json!({"name": format!("{template}-{pod}"), "labels": from["metadata"]["labels"]});
-    metadata["annotations"] = from["metadata"]["annotations"].clone();
-    metadata["annotations"][MADE_BY] = json!(mark);
+
+    let mut metadata = json!({"name": format!("{template}-{pod}"), "labels": claim_template["metadata"]["labels"]});
+    metadata["annotations"] = claim_template["metadata"]["annotations"].clone();
+    metadata["annotations"][CREATED_BY_ANNOTATION] = json!(operation_id);
     // The controller does the same with the labels of the selector.
     for (key, value) in set["spec"]["selector"]["matchLabels"]
         .as_object()
@@ -473,7 +551,8 @@ pub fn claim(
     {
         metadata["labels"][key] = value.clone();
     }
-    let mut spec = from["spec"].clone();
+
+    let mut spec = claim_template["spec"].clone();
     spec["resources"]["requests"]["storage"] = size.clone();
     Ok(
         json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}),

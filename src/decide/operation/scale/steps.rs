@@ -1,81 +1,92 @@
-//! Steps and sentences that all ways of scaling share.
+//! Steps and messages that all kinds of scaling share.
 
 use std::collections::BTreeSet;
 
-use crate::decide::operation::action::Action;
-use crate::decide::operation::memo::Memo;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Refusal, Step};
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 
-pub fn not_now(seen: &Snapshot, because: impl IntoIterator<Item = String>) -> Refusal {
-    let name = &seen.target.name;
+pub fn unhealthy_cluster_refusal(
+    snapshot: &Snapshot,
+    because: impl IntoIterator<Item = String>,
+) -> Refusal {
+    let name = &snapshot.target.name;
     let summary = format!("{name} is not healthy, so no member is added or removed");
     Refusal::new(&rules::SCALE_NOT_NOW, summary)
-        .may_pass()
-        .because(because)
-        .plugin(&format!("status {name}"))
+        .into_transient()
+        .with_evidence(because)
+        .suggest_plugin(&format!("status {name}"))
 }
 
-/// The steps, after one that sets `whenScaled` to Retain and before one that restores Delete (safety B2). The latter deletes no PVC of a
-/// pod that is gone: Kubernetes applies the policy when a pod leaves the range, and then deletes the PVC with the pod.
-pub fn around(seen: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
-    if !memo.deleted_claims {
+/// Wraps `steps` in a step that sets `whenScaled` to Retain and one that restores Delete (safety
+/// B2). Restoring Delete removes no PVC of a pod that is already gone: Kubernetes applies the
+/// policy when a pod leaves the range, and then deletes the PVC with the pod.
+pub fn with_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
+    if !memo.was_when_scaled_delete {
         return steps;
     }
-    let deletes = seen.objects.stateful_set.deletes_claims_when_scaled;
-    let mut all = Vec::new();
-    if deletes && !steps.is_empty() {
-        all.push(keep());
+
+    let is_policy_delete = snapshot.objects.stateful_set.deletes_claims_when_scaled;
+    let mut all_steps = Vec::new();
+    if is_policy_delete && !steps.is_empty() {
+        all_steps.push(retain_volumes_step());
     }
-    if !deletes || !steps.is_empty() {
-        let say = "set whenScaled back to Delete: the volumes of pods that are already gone stay";
-        all.extend(steps);
-        all.push(Step::new(
+    if !is_policy_delete || !steps.is_empty() {
+        let description =
+            "set whenScaled back to Delete: the volumes of pods that are already gone stay";
+        all_steps.extend(steps);
+        all_steps.push(Step::new(
             "restore whenScaled",
-            say,
-            Action::WhenScaled { delete: true },
+            description,
+            Action::SetWhenScaled { deletes_pvcs: true },
         ));
     }
-    all
+
+    all_steps
 }
 
-pub fn keep() -> Step {
-    let say =
+pub fn retain_volumes_step() -> Step {
+    let description =
         "set whenScaled to Retain: otherwise Kubernetes would delete the volumes of removed pods";
     let step = Step::new(
         "keep the volumes",
-        say,
-        Action::WhenScaled { delete: false },
+        description,
+        Action::SetWhenScaled {
+            deletes_pvcs: false,
+        },
     );
     Step {
-        undo: Some(Action::WhenScaled { delete: true }),
+        undo_action: Some(Action::SetWhenScaled { deletes_pvcs: true }),
         ..step
     }
 }
 
-/// How many members may fail at once, and whether an odd number would be as good.
-pub fn arithmetic(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
-    let (spare, usual) = (quorum?.spare(), (replicas as usize).saturating_sub(1) / 2);
-    let told = match replicas {
+/// A note on how many members may fail at once, and on whether an odd number of members would be as
+/// good.
+pub fn fault_tolerance_note(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
+    let tolerated_failures = quorum?.tolerated_failures();
+    let usual_tolerance = (replicas as usize).saturating_sub(1) / 2;
+    let note = match replicas {
         1 => "A single member has no redundancy: no client can connect while its pod is down, and its volume has the only copy. After a \
               restart it must be bootstrapped again, because there is no other member to join."
             .to_owned(),
-        _ if spare == 0 => format!("With {replicas} members none may fail: the others would stop accepting writes."),
-        _ if replicas.is_multiple_of(2) && spare == usual => {
+        _ if tolerated_failures == 0 => format!("With {replicas} members none may fail: the others would stop accepting writes."),
+        _ if replicas.is_multiple_of(2) && tolerated_failures == usual_tolerance => {
             format!(
-                "Writes continue with any {spare} of {replicas} members down, as with {} members: an even number adds no safety.",
+                "Writes continue with any {tolerated_failures} of {replicas} members down, as with {} members: an even number adds no safety.",
                 replicas - 1
             )
         }
-        _ => format!("Writes continue with any {spare} of {replicas} members down."),
+        _ => format!("Writes continue with any {tolerated_failures} of {replicas} members down."),
     };
-    Some(told)
+    Some(note)
 }
 
-pub fn members(count: u32) -> String {
+pub fn format_member_count(count: u32) -> String {
     if count == 1 {
         "1 member".to_owned()
     } else {
@@ -83,31 +94,35 @@ pub fn members(count: u32) -> String {
     }
 }
 
-pub fn names(seen: &Snapshot, ordinals: impl IntoIterator<Item = Ordinal>) -> String {
+pub fn format_pod_names(
+    snapshot: &Snapshot,
+    ordinals: impl IntoIterator<Item = Ordinal>,
+) -> String {
     ordinals
         .into_iter()
-        .map(|ordinal| seen.pod_name(ordinal))
+        .map(|ordinal| snapshot.pod_name(ordinal))
         .collect::<Vec<_>>()
         .join(", ")
 }
 
-/// Pods outside of the range whose PVCs still exist.
+/// The names of the pods outside the StatefulSet's range whose PVCs still exist.
 #[must_use]
-pub fn kept(seen: &Snapshot) -> Vec<String> {
-    let set = &seen.objects.stateful_set;
-    let claims = seen
+pub fn pods_with_kept_volumes(snapshot: &Snapshot) -> Vec<String> {
+    let set = &snapshot.objects.stateful_set;
+    let claims = snapshot
         .objects
         .claims
         .known()
         .into_iter()
         .flatten()
-        .filter(|claim| claim.deletion.is_none());
+        .filter(|claim| claim.deletion_timestamp.is_none());
     let outside: BTreeSet<Ordinal> = claims
         .filter_map(|claim| set.ordinal_of_claim(&claim.name))
-        .filter(|ordinal| !set.wants(*ordinal))
+        .filter(|ordinal| !set.includes_ordinal(*ordinal))
         .collect();
+
     outside
         .into_iter()
-        .map(|ordinal| seen.pod_name(ordinal))
+        .map(|ordinal| snapshot.pod_name(ordinal))
         .collect()
 }

@@ -1,32 +1,32 @@
-mod apart;
+mod isolated_primary;
 mod properties;
 mod restart;
-mod small;
+mod simulated_cluster;
 mod storage;
 mod stored;
-mod unread;
+mod unreadable_member;
 
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{files_of, healthy_galera, healthy_replication};
+use crate::model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
-use super::action::{Action, Range};
-use super::goal::Goal;
-use super::intent::Intent;
-use super::plan::{Decision, Loss, Plan, Step};
-use super::restart::never_evicted;
-use super::testing::{begun, new, plainly};
-use super::undo::true_range;
-use super::upgrade::UpgradeRequest;
+use super::lifecycle::intent::Intent;
+use super::plan::action::{Action, OrdinalRange};
+use super::plan::goal::Goal;
+use super::plan::undo::range_matching_pods;
+use super::plan::{Decision, LossToken, Plan, Step};
+use super::rolling::restart::refuse_overlapping_budgets;
+use super::rolling::upgrade::UpgradeRequest;
+use super::testing::{begin_test_operation, default_intent, try_begin_operation};
 use crate::decide::finding::NextCommand;
-use crate::model::disruption::Budget;
+use crate::model::disruption::DisruptionBudget;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::UpdateStrategy;
 
-fn plan(ids: &[&str]) -> Plan {
+fn plan_with_ids(ids: &[&str]) -> Plan {
     let steps = ids
         .iter()
-        .map(|id| Step::new(*id, *id, Action::Forget))
+        .map(|id| Step::new(*id, *id, Action::RemoveStopRecord))
         .collect();
     Plan {
         steps,
@@ -35,39 +35,46 @@ fn plan(ids: &[&str]) -> Plan {
 }
 
 #[test]
-fn a_plan_is_within_another_if_it_does_the_same_in_the_same_order_or_less() {
-    let confirmed = plan(&["a", "b", "c"]);
+fn a_plan_is_covered_if_it_has_the_same_or_fewer_steps_in_the_same_order() {
+    let confirmed = plan_with_ids(&["a", "b", "c"]);
     for ids in [&["a", "b", "c"][..], &["b", "c"], &["a", "c"], &[]] {
-        assert!(plan(ids).is_within(&confirmed), "{ids:?}");
+        assert!(plan_with_ids(ids).is_covered_by(&confirmed), "{ids:?}");
     }
     for ids in [&["c", "a"][..], &["d"], &["a", "b", "c", "c"]] {
-        assert!(!plan(ids).is_within(&confirmed), "{ids:?}");
+        assert!(!plan_with_ids(ids).is_covered_by(&confirmed), "{ids:?}");
     }
+
     // A step that tidies up requires no confirmation.
-    let mut tidies = plan(&["b", "tidy up", "c"]);
-    tidies.steps[1].unasked = true;
-    assert!(tidies.is_within(&confirmed));
+    let mut with_cleanup = plan_with_ids(&["b", "tidy up", "c"]);
+    with_cleanup.steps[1].skips_confirmation = true;
+    assert!(with_cleanup.is_covered_by(&confirmed));
+
     let loss = Plan {
-        losses: vec![Loss("seqno 5..7 on db-1".to_owned())],
-        ..plan(&["a"])
+        losses: vec![LossToken("seqno 5..7 on db-1".to_owned())],
+        ..plan_with_ids(&["a"])
     };
-    assert!(!loss.is_within(&confirmed), "a new loss was not agreed to");
-    assert!(plan(&["a"]).is_within(&Plan {
+    assert!(
+        !loss.is_covered_by(&confirmed),
+        "a new loss was not agreed to"
+    );
+    assert!(plan_with_ids(&["a"]).is_covered_by(&Plan {
         losses: loss.losses,
         ..confirmed
     }));
 }
 
 #[test]
-fn a_healthy_cluster_stops_from_the_top_and_the_lowest_is_the_last() {
-    let seen = healthy_galera();
-    let memo = new(&Intent::Stop, &seen);
+fn a_healthy_cluster_stops_from_the_highest_ordinal_down() {
+    let snapshot = healthy_galera();
+    let operation = begin_test_operation(&Intent::Stop, &snapshot);
     assert_eq!(
-        memo.bootstrap_node
+        operation
+            .bootstrap_node
             .map(|bootstrap_node| bootstrap_node.ordinal),
         Some(Ordinal(0))
     );
-    let Ok(Decision::Go(plan)) = memo.next(&seen) else {
+
+    let Ok(Decision::Proceed(plan)) = operation.decide_next(&snapshot) else {
         panic!("no plan")
     };
     let ids: Vec<&str> = plan.steps.iter().map(|step| step.id.as_str()).collect();
@@ -82,21 +89,22 @@ fn a_healthy_cluster_stops_from_the_top_and_the_lowest_is_the_last() {
         "write it down",
     ];
     assert_eq!(ids, expected);
-    let without_return: Vec<&str> = plan
+
+    let irreversible_ids: Vec<&str> = plan
         .steps
         .iter()
-        .filter(|step| step.no_return)
+        .filter(|step| step.is_irreversible)
         .map(|step| step.id.as_str())
         .collect();
-    assert_eq!(without_return, ["stop db-0"]);
+    assert_eq!(irreversible_ids, ["stop db-0"]);
 }
 
 #[test]
 fn a_range_that_another_client_wrote_ends_the_operation() {
-    let mut seen = healthy_galera();
-    let memo = new(&Intent::Stop, &seen);
-    seen.objects.stateful_set.replicas = 5;
-    let Ok(Decision::Refuse(refusal)) = memo.next(&seen) else {
+    let mut snapshot = healthy_galera();
+    let operation = begin_test_operation(&Intent::Stop, &snapshot);
+    snapshot.objects.stateful_set.replicas = 5;
+    let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
         panic!("it continues")
     };
     assert_eq!(refusal.rule.code, "MDB712");
@@ -104,47 +112,52 @@ fn a_range_that_another_client_wrote_ends_the_operation() {
 
 #[test]
 fn replication_is_refused_before_anything_is_touched() {
-    let Err(Ok(refusal)) = begun(&Intent::Stop, &healthy_replication()) else {
+    let Err(Ok(refusal)) = try_begin_operation(&Intent::Stop, &healthy_replication()) else {
         panic!("it begins")
     };
     assert_eq!(refusal.rule.code, "MDB710");
 }
 
 #[test]
-fn the_true_range_is_that_of_the_highest_pod_that_stays() {
-    let mut seen = healthy_galera();
-    assert_eq!(true_range(&seen), None);
-    seen.objects.stateful_set.replicas = 2;
+fn the_matching_range_ends_at_the_highest_remaining_pod() {
+    let mut snapshot = healthy_galera();
+    assert_eq!(range_matching_pods(&snapshot), None);
+
+    snapshot.objects.stateful_set.replicas = 2;
     assert_eq!(
-        true_range(&seen),
-        Some(Range {
+        range_matching_pods(&snapshot),
+        Some(OrdinalRange {
             start: 0,
             replicas: 3
         }),
         "db-2 is not stopped yet"
     );
-    seen.members.remove(&Ordinal(2));
-    assert_eq!(true_range(&seen), None);
-    // The lowest is missing while the others run: they must not be stopped.
-    seen.objects.stateful_set.replicas = 3;
-    seen.members.remove(&Ordinal(0));
+
+    snapshot.members.remove(&Ordinal(2));
+    assert_eq!(range_matching_pods(&snapshot), None);
+
+    // The lowest pod is missing while the others run. They must not be stopped.
+    snapshot.objects.stateful_set.replicas = 3;
+    snapshot.members.remove(&Ordinal(0));
     assert_eq!(
-        true_range(&seen),
-        Some(Range {
+        range_matching_pods(&snapshot),
+        Some(OrdinalRange {
             start: 0,
             replicas: 2
         })
     );
 }
 
-/// A StatefulSet at 0 forgets its older revision, so a recovery is refused until all pods are to get the newest.
+/// A StatefulSet at 0 replicas forgets its older revision, so a recovery is refused until all pods
+/// are set to get the newest one.
 #[test]
 fn a_paused_rollout_prevents_a_recovery() {
-    let mut seen = healthy_galera();
-    seen.objects.stateful_set.current_revision = "db-old".to_owned();
-    seen.objects.stateful_set.update_revision = "db-new".to_owned();
+    let mut snapshot = healthy_galera();
+    snapshot.objects.stateful_set.current_revision = "db-old".to_owned();
+    snapshot.objects.stateful_set.update_revision = "db-new".to_owned();
     for (ordinal, revision) in [(0, "db-old"), (1, "db-old"), (2, "db-new")] {
-        seen.members
+        snapshot
+            .members
             .get_mut(&Ordinal(ordinal))
             .unwrap()
             .pod
@@ -152,52 +165,59 @@ fn a_paused_rollout_prevents_a_recovery() {
             .unwrap()
             .revision = Some(revision.to_owned());
     }
-    let refused =
-        |seen: &Snapshot, goal: Goal| begun(&plainly(goal), seen).err().and_then(Result::ok);
-    for (strategy, way) in [
+
+    let refusal_for = |snapshot: &Snapshot, goal: Goal| {
+        try_begin_operation(&default_intent(goal), snapshot)
+            .err()
+            .and_then(Result::ok)
+    };
+    for (strategy, expected_command) in [
         (
             UpdateStrategy::RollingUpdate { partition: 2 },
             "patch statefulset db --type=merge",
         ),
         (UpdateStrategy::OnDelete, "delete pod db-0 db-1"),
     ] {
-        seen.objects.stateful_set.update_strategy = strategy;
-        let refusal = refused(&seen, Goal::Recover).unwrap();
+        snapshot.objects.stateful_set.update_strategy = strategy;
+        let refusal = refusal_for(&snapshot, Goal::Recover).unwrap();
         assert_eq!(refusal.rule.code, "MDB707");
-        let NextCommand::Kubectl(words) = &refusal.by_hand[0] else {
+        let NextCommand::Kubectl(words) = &refusal.suggested_commands[0] else {
             panic!("{refusal:?}")
         };
-        assert!(words.join(" ").starts_with(way), "{words:?}");
+        assert!(words.join(" ").starts_with(expected_command), "{words:?}");
         assert!(
             refusal
-                .because
+                .evidence
                 .contains(&"revision of db-2: db-new".to_owned()),
             "{refusal:?}"
         );
     }
-    seen.objects.stateful_set.update_strategy = UpdateStrategy::RollingUpdate { partition: 0 };
+
+    snapshot.objects.stateful_set.update_strategy = UpdateStrategy::RollingUpdate { partition: 0 };
     assert!(
-        refused(&seen, Goal::Recover).is_none(),
+        refusal_for(&snapshot, Goal::Recover).is_none(),
         "the user has released the newest one to all"
     );
     assert_eq!(
-        refused(&seen, Goal::Stop).map(|refusal| refusal.rule.code),
+        refusal_for(&snapshot, Goal::Stop).map(|refusal| refusal.rule.code),
         Some("MDB707"),
         "it can finish by itself"
     );
 }
 
-/// An init container may write the switch at every start.
+/// An init container may write the bootstrap switch at every start.
 #[test]
 fn a_pod_that_would_bootstrap_at_its_next_start_is_not_restarted() {
-    let mut seen = healthy_galera();
-    files_of(&mut seen, 0).bootstrap_switches = vec!["file /etc/mysql/conf.d/wsrep.cnf".to_owned()];
+    let mut snapshot = healthy_galera();
+    member_files_mut(&mut snapshot, 0).bootstrap_switches =
+        vec!["file /etc/mysql/conf.d/wsrep.cnf".to_owned()];
     let image = Some("mariadb:11.8.7".to_owned());
-    for (intent, refused) in [
+
+    for (intent, is_refused) in [
         (Intent::Restart(None), true),
         (Intent::Restart(Some(Ordinal(0))), true),
         (Intent::Restart(Some(Ordinal(2))), false),
-        (plainly(Goal::Rebuild), true),
+        (default_intent(Goal::Rebuild), true),
         (
             Intent::Upgrade(UpgradeRequest {
                 image,
@@ -206,31 +226,34 @@ fn a_pod_that_would_bootstrap_at_its_next_start_is_not_restarted() {
             true,
         ),
     ] {
-        let code = begun(&intent, &seen)
+        let code = try_begin_operation(&intent, &snapshot)
             .err()
             .and_then(Result::ok)
             .map(|refusal| refusal.rule.code);
-        assert_eq!(code, refused.then_some("MDB243"), "{intent:?}");
+        assert_eq!(code, is_refused.then_some("MDB243"), "{intent:?}");
     }
 }
 
 #[test]
 fn a_pod_of_several_budgets_is_never_evicted() {
-    let seen = healthy_galera();
-    let Ok(Decision::Go(plan)) = new(&Intent::Restart(None), &seen).next(&seen) else {
+    let snapshot = healthy_galera();
+    let Ok(Decision::Proceed(plan)) =
+        begin_test_operation(&Intent::Restart(None), &snapshot).decide_next(&snapshot)
+    else {
         panic!("no plan")
     };
-    let budget = |name: &str, pods: &[&str]| Budget {
+    let budget = |name: &str, pods: &[&str]| DisruptionBudget {
         name: name.to_owned(),
-        namespace: seen.target.namespace.clone(),
-        allowed: 1,
-        current: true,
+        namespace: snapshot.target.namespace.clone(),
+        disruptions_allowed: 1,
+        is_current: true,
         pods: pods.iter().map(|pod| (*pod).to_owned()).collect(),
     };
-    let apart = [budget("one", &["db-0", "db-1"]), budget("other", &["db-2"])];
-    assert!(never_evicted(&seen, &plan, &apart).is_none());
-    let refusal = never_evicted(
-        &seen,
+
+    let disjoint_budgets = [budget("one", &["db-0", "db-1"]), budget("other", &["db-2"])];
+    assert!(refuse_overlapping_budgets(&snapshot, &plan, &disjoint_budgets).is_none());
+    let refusal = refuse_overlapping_budgets(
+        &snapshot,
         &plan,
         &[
             budget("one", &["db-0", "db-1"]),
@@ -239,7 +262,7 @@ fn a_pod_of_several_budgets_is_never_evicted() {
     )
     .unwrap();
     assert_eq!(
-        (refusal.rule.code, &refusal.because[..]),
+        (refusal.rule.code, &refusal.evidence[..]),
         ("MDB791", &["selected by: one, all".to_owned()][..])
     );
 }

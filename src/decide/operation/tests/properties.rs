@@ -3,140 +3,163 @@
 use proptest::prelude::*;
 
 use crate::decide::helper::TrialResult;
-use crate::decide::operation::abort::undo;
-use crate::decide::operation::action::{Action, Range};
-use crate::decide::operation::beginning::Beginning;
-use crate::decide::operation::decide;
-use crate::decide::operation::goal::Goal;
-use crate::decide::operation::journal::Operation;
+use crate::decide::operation::decide_operation;
+use crate::decide::operation::lifecycle::abort::plan_operation_abort;
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
 use crate::decide::operation::plan::{Decision, Refusal};
-use crate::decide::operation::stopped::Stopped;
-use crate::decide::operation::testing::{New, UNMANAGED, plainly};
+use crate::decide::operation::testing::{NO_OTHER_CONTROLLERS, NewOperation, default_intent};
 use crate::model::names::Ordinal;
 use crate::model::testing::noon;
 
-use super::small::{Small, history};
+use super::simulated_cluster::{SimulatedGalera, simulated_state_uuid};
 
-/// Before which part of a step the client is killed.
+/// The point of a step before which the client is killed.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Cut {
-    Begin,
-    Act,
-    Answer,
+enum KillPoint {
+    JournalWrite,
+    Action,
+    Response,
 }
 
 #[derive(Debug)]
-enum RunEnd {
+enum SimulatedRunEnd {
     Done,
     Refused(Refusal),
-    Dead,
+    Killed,
 }
 
-/// As `carry_out` does it, on the small cluster. `ticks`: how much happens between two checks.
-fn carry_out(
-    small: &mut Small,
+/// Runs an operation on the simulated cluster, like the real operation loop. `ticks` gives the
+/// number of cluster events between two checks.
+fn simulate_operation(
+    cluster: &mut SimulatedGalera,
     operation: &mut Operation,
     ticks: &[usize],
-    cut: Option<(usize, Cut)>,
-) -> RunEnd {
-    let mut steps = 0;
+    kill_point: Option<(usize, KillPoint)>,
+) -> SimulatedRunEnd {
+    let mut step_count = 0;
     for turn in 0..400 {
-        (0..ticks[turn % ticks.len()]).for_each(|_| small.tick());
-        let before = small.members();
-        let seen = small.snapshot();
-        let decision = if operation.aborting {
-            undo(&seen, operation)
+        (0..ticks[turn % ticks.len()]).for_each(|_| cluster.tick());
+        let members_before = cluster.running_members();
+        let snapshot = cluster.snapshot();
+        let decision = if operation.is_aborting {
+            plan_operation_abort(&snapshot, operation)
         } else {
-            decide(operation.goal, &operation.task, &seen, &operation.memo).unwrap()
+            decide_operation(operation.goal, &operation.task, &snapshot, &operation.memo).unwrap()
         };
         let plan = match decision {
-            Decision::Done => return RunEnd::Done,
+            Decision::Done => return SimulatedRunEnd::Done,
             Decision::Wait { .. } => continue,
-            Decision::Refuse(refusal) => return RunEnd::Refused(refusal),
-            Decision::Go(plan) => plan,
+            Decision::Refuse(refusal) => return SimulatedRunEnd::Refused(refusal),
+            Decision::Proceed(plan) => plan,
         };
+
         assert!(
-            operation.aborting || plan.is_within(&operation.plan),
+            operation.is_aborting || plan.is_covered_by(&operation.confirmed_plan),
             "{plan:?}"
         );
-        let dies = |at| cut == Some((steps, at));
-        if dies(Cut::Begin) {
-            return RunEnd::Dead;
+        let is_killed_at = |at| kill_point == Some((step_count, at));
+        if is_killed_at(KillPoint::JournalWrite) {
+            return SimulatedRunEnd::Killed;
         }
+
         let step = &plan.steps[0];
         assert!(
-            small.leaves() == 0 || step.act.range().is_none(),
+            cluster.stopping_count() == 0 || step.action.range_change().is_none(),
             "another one is still leaving: {plan:?}"
         );
-        operation.begin(step, noon());
-        if dies(Cut::Act) {
-            return RunEnd::Dead;
+        operation.begin_step(step, noon());
+        if is_killed_at(KillPoint::Action) {
+            return SimulatedRunEnd::Killed;
         }
-        let learned = small.act(&step.act);
-        // The remaining members are always a majority: only one leaves at a time, by a graceful shutdown (safety D1).
-        assert!(small.leaves() <= 1, "two leave at once: {step:?}");
-        if dies(Cut::Answer) {
-            return RunEnd::Dead;
+
+        let read_grastates = cluster.apply_action(&step.action);
+        // The remaining members are always a majority: only one leaves at a time, by a graceful
+        // shutdown (safety D1).
+        assert!(cluster.stopping_count() <= 1, "two leave at once: {step:?}");
+        if is_killed_at(KillPoint::Response) {
+            return SimulatedRunEnd::Killed;
         }
-        if let Some((_, to)) = step.act.range() {
-            operation.memo.ranges = vec![to];
+
+        if let Some((_, to)) = step.action.range_change() {
+            operation.memo.expected_ranges = vec![to];
         }
-        operation.memo.closed.extend(learned);
-        if matches!(step.act, Action::TryStart { .. }) {
-            operation.memo.trial = Some(TrialResult::Reached);
+        operation.memo.stopped_grastates.extend(read_grastates);
+        if matches!(step.action, Action::TrialStart { .. }) {
+            operation.memo.trial_result = Some(TrialResult::OptionRead);
         }
-        operation.memo.recorded |= matches!(step.act, Action::Record { .. } | Action::Forget);
+        operation.memo.is_stop_record_current |= matches!(
+            step.action,
+            Action::RecordStop { .. } | Action::RemoveStopRecord
+        );
         assert!(
-            before.len() > 1 || !matches!(step.act, Action::EndBootstrap { .. }),
+            members_before.len() > 1 || !matches!(step.action, Action::DeleteBootstrapPod { .. }),
             "the only member is stopped"
         );
-        steps += 1;
+        step_count += 1;
     }
     panic!("it does not end: {operation:?}");
 }
 
-fn begun(goal: Goal, small: &Small, stopped: Option<&Stopped>) -> Operation {
-    let seen = small.snapshot();
-    let new = match plainly(goal).begin(&seen, &UNMANAGED, stopped) {
-        Ok(Beginning::Begin(memo, task)) => New {
-            goal,
-            memo: *memo,
-            task,
-        },
-        other => panic!("{other:?}"),
-    };
-    match new.next(&seen) {
-        Ok(Decision::Go(plan)) => Operation {
-            plan,
-            ..new.operation()
+fn begin_on_cluster(
+    goal: Goal,
+    cluster: &SimulatedGalera,
+    stopped: Option<&ClusterStopRecord>,
+) -> Operation {
+    let snapshot = cluster.snapshot();
+    let new_operation =
+        match default_intent(goal).decide_begin(&snapshot, &NO_OTHER_CONTROLLERS, stopped) {
+            Ok(BeginDecision::Begin(memo, task)) => NewOperation {
+                goal,
+                memo: *memo,
+                task,
+            },
+            other => panic!("{other:?}"),
+        };
+
+    match new_operation.decide_next(&snapshot) {
+        Ok(Decision::Proceed(confirmed_plan)) => Operation {
+            confirmed_plan,
+            ..new_operation.into_operation()
         },
         other => panic!("{other:?}"),
     }
 }
 
-/// As the journal keeps it.
-fn written(operation: &Operation) -> Operation {
+/// The operation after a round trip through the journal's JSON.
+fn json_round_trip(operation: &Operation) -> Operation {
     serde_json::from_str(&serde_json::to_string(operation).unwrap()).unwrap()
 }
 
-fn record(full: Range, small: &Small, last: Ordinal) -> Stopped {
-    let image = small.snapshot().objects.stateful_set.layout.image;
-    Stopped {
-        at: noon(),
-        by: "someone".to_owned(),
-        range: full,
-        deleted_claims: false,
-        last,
-        state_uuid: history(),
-        positions: small.kept.disks.clone(),
-        images: std::collections::BTreeMap::new(),
-        image,
-        steering: None,
+fn stop_record_of(
+    full: OrdinalRange,
+    cluster: &SimulatedGalera,
+    last_stopped: Ordinal,
+) -> ClusterStopRecord {
+    let template_image = cluster.snapshot().objects.stateful_set.layout.image;
+    ClusterStopRecord {
+        stopped_at: noon(),
+        stopped_by: "someone".to_owned(),
+        original_range: full,
+        was_when_scaled_delete: false,
+        last_stopped,
+        state_uuid: simulated_state_uuid(),
+        grastates: cluster.state.grastates.clone(),
+        pod_images: std::collections::BTreeMap::new(),
+        template_image,
+        original_operator_settings: None,
     }
 }
 
-fn cut() -> impl Strategy<Value = Option<(usize, Cut)>> {
-    let at = prop_oneof![Just(Cut::Begin), Just(Cut::Act), Just(Cut::Answer)];
+fn any_kill_point() -> impl Strategy<Value = Option<(usize, KillPoint)>> {
+    let at = prop_oneof![
+        Just(KillPoint::JournalWrite),
+        Just(KillPoint::Action),
+        Just(KillPoint::Response)
+    ];
     prop_oneof![1 => Just(None), 8 => (0..12usize, at).prop_map(Some)]
 }
 
@@ -148,52 +171,52 @@ proptest! {
         (replicas, start) in (2..6u32, 0..3u32),
         last in 0..6u32,
         (stops, deletes, back, twice) in (any::<bool>(), any::<bool>(), any::<bool>(), any::<bool>()),
-        first in cut(),
-        second in cut(),
+        first in any_kill_point(),
+        second in any_kill_point(),
         ticks in prop::collection::vec(0..4usize, 1..5).prop_filter("time passes", |ticks| ticks.iter().any(|tick| *tick > 0)),
     ) {
-        let full = Range { start, replicas };
+        let full = OrdinalRange { start, replicas };
         let last = Ordinal(start + last % replicas);
-        let mut small = if stops { Small::new(full, deletes) } else { Small::stopped(full, last) };
-        let (goal, stopped) = if stops { (Goal::Stop, None) } else { (Goal::Start, Some(record(full, &small, last))) };
-        let before = small.kept.clone();
-        let mut operation = begun(goal, &small, stopped.as_ref());
-        let mut end = carry_out(&mut small, &mut operation, &ticks, first);
-        if matches!(end, RunEnd::Dead) && twice {
-            operation = written(&operation);
-            end = carry_out(&mut small, &mut operation, &ticks, second);
+        let mut small = if stops { SimulatedGalera::new(full, deletes) } else { SimulatedGalera::stopped(full, last) };
+        let (goal, stopped) = if stops { (Goal::Stop, None) } else { (Goal::Start, Some(stop_record_of(full, &small, last))) };
+        let before = small.state.clone();
+        let mut operation = begin_on_cluster(goal, &small, stopped.as_ref());
+        let mut end = simulate_operation(&mut small, &mut operation, &ticks, first);
+        if matches!(end, SimulatedRunEnd::Killed) && twice {
+            operation = json_round_trip(&operation);
+            end = simulate_operation(&mut small, &mut operation, &ticks, second);
         }
-        if matches!(end, RunEnd::Dead) {
-            operation = written(&operation);
-            operation.aborting = back;
-            end = carry_out(&mut small, &mut operation, &ticks, None);
+        if matches!(end, SimulatedRunEnd::Killed) {
+            operation = json_round_trip(&operation);
+            operation.is_aborting = back;
+            end = simulate_operation(&mut small, &mut operation, &ticks, None);
         }
-        let no_return = operation.begun.iter().any(|step| step.no_return);
+        let no_return = operation.started_steps.iter().any(|step| step.is_irreversible);
         match end {
-            RunEnd::Done if operation.aborting => {
+            SimulatedRunEnd::Done if operation.is_aborting => {
                 prop_assert!(!no_return);
-                prop_assert_eq!((small.kept.range, small.kept.deletes), (before.range, before.deletes));
-                prop_assert_eq!(&small.kept.running, &before.running);
+                prop_assert_eq!((small.state.range, small.state.deletes_pvcs), (before.range, before.deletes_pvcs));
+                prop_assert_eq!(&small.state.running, &before.running);
                 if goal == Goal::Start {
-                    prop_assert_eq!(&small.kept.disks, &before.disks, "the files are touched");
+                    prop_assert_eq!(&small.state.grastates, &before.grastates, "the files are touched");
                 }
                 return Ok(());
             }
-            RunEnd::Refused(refusal) => {
-                prop_assert!(operation.aborting && no_return && refusal.rule.code == "MDB718", "{refusal:?}");
-                operation.aborting = false;
-                let end = carry_out(&mut small, &mut operation, &ticks, None);
-                prop_assert!(matches!(end, RunEnd::Done), "{end:?}");
+            SimulatedRunEnd::Refused(refusal) => {
+                prop_assert!(operation.is_aborting && no_return && refusal.rule.code == "MDB718", "{refusal:?}");
+                operation.is_aborting = false;
+                let end = simulate_operation(&mut small, &mut operation, &ticks, None);
+                prop_assert!(matches!(end, SimulatedRunEnd::Done), "{end:?}");
             }
-            RunEnd::Done => {}
-            RunEnd::Dead => prop_assert!(false, "it died without a cut"),
+            SimulatedRunEnd::Done => {}
+            SimulatedRunEnd::Killed => prop_assert!(false, "it died without a cut"),
         }
-        prop_assert!(!small.has_bootstrap_node(), "the bootstrap pod is left");
+        prop_assert!(!small.has_bootstrap_pod(), "the bootstrap pod is left");
         let whole = full.ordinals().collect();
         if goal == Goal::Stop {
-            prop_assert_eq!((small.kept.range, small.members().len()), (full.with(0), 0));
+            prop_assert_eq!((small.state.range, small.running_members().len()), (full.with_replicas(0), 0));
         } else {
-            prop_assert_eq!((small.kept.range, small.members()), (full, whole));
+            prop_assert_eq!((small.state.range, small.running_members()), (full, whole));
         }
     }
 }

@@ -1,77 +1,85 @@
 //! `restart --pod` repairs a server that has ended while its container still runs.
 
 use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::testing::New;
+use crate::decide::operation::testing::NewOperation;
 use crate::model::disk::ServerProcess;
-use crate::model::testing::{files_of, galera_of, single, split_brain};
+use crate::model::testing::{
+    galera_state_mut, member_files_mut, single_server_snapshot, split_brain_galera,
+};
 
 use super::*;
 
-/// What `restart --pod` begins with for a pod whose server has died.
-fn restarted(mut seen: Snapshot, ordinal: u32) -> Result<New, Result<Refusal, String>> {
-    let files = files_of(&mut seen, ordinal);
-    (files.process, files.died) = (ServerProcess::None, true);
+/// Begins `restart --pod` for a pod whose server has died.
+fn restart_dead_server(
+    mut snapshot: Snapshot,
+    ordinal: u32,
+) -> Result<NewOperation, Result<Refusal, String>> {
+    let files = member_files_mut(&mut snapshot, ordinal);
+    (files.process, files.has_server_exited) = (ServerProcess::NotRunning, true);
     let why = Why::NotRunning("no mariadbd process runs in the container".to_owned());
-    seen.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
-    let beginning = begun(&Intent::Restart(Some(Ordinal(ordinal))), &seen);
+    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
+
+    let beginning = try_begin_operation(&Intent::Restart(Some(Ordinal(ordinal))), &snapshot);
     if let Ok(new) = &beginning {
-        let Ok(Decision::Go(plan)) = new.next(&seen) else {
+        let Ok(Decision::Proceed(plan)) = new.decide_next(&snapshot) else {
             panic!("no plan")
         };
         assert!(
-            matches!(&plan.steps[0].act, Action::DeletePods { ordinals } if *ordinals == [Ordinal(ordinal)]),
+            matches!(&plan.steps[0].action, Action::DeletePods { ordinals } if *ordinals == [Ordinal(ordinal)]),
             "{plan:?}"
         );
     }
+
     beginning
 }
 
 #[test]
-fn the_pod_of_a_dead_server_is_made_anew() {
+fn the_pod_of_a_dead_server_is_recreated() {
     // In the last case the primary is down, so its replicas cannot be in sync.
     let cases: [(fn() -> Snapshot, u32); 4] = [
-        (single, 0),
-        (without_second, 1),
+        (single_server_snapshot, 0),
+        (galera_without_db_1, 1),
         (healthy_replication, 2),
         (healthy_replication, 0),
     ];
     for (base, ordinal) in cases {
-        if let Err(Ok(refusal)) = restarted(base(), ordinal) {
+        if let Err(Ok(refusal)) = restart_dead_server(base(), ordinal) {
             panic!("db-{ordinal}: {refusal:?}");
         }
     }
 }
 
 /// A Galera cluster whose other members have noticed that db-1 is gone.
-fn without_second() -> Snapshot {
-    let mut seen = healthy_galera();
+fn galera_without_db_1() -> Snapshot {
+    let mut snapshot = healthy_galera();
     for ordinal in [0, 2] {
-        galera_of(&mut seen, ordinal)
+        galera_state_mut(&mut snapshot, ordinal)
             .view
             .retain(|row| row.name != "db-1");
     }
-    seen
+    snapshot
 }
 
 #[test]
-fn of_two_members_none_that_would_be_killed_is_restarted() {
-    let mut seen = healthy_galera();
-    seen.objects.stateful_set.replicas = 2;
-    files_of(&mut seen, 0).killed_at_stop = true;
-    let refused = |seen: &Snapshot| matches!(begun(&Intent::Restart(None), seen), Err(Ok(refusal)) if refusal.rule.code == "MDB765");
-    assert!(refused(&seen));
+fn a_cluster_of_two_is_not_restarted_if_a_member_would_be_killed() {
+    let mut snapshot = healthy_galera();
+    snapshot.objects.stateful_set.replicas = 2;
+    member_files_mut(&mut snapshot, 0).is_killed_at_stop = true;
+    let is_refused = |snapshot: &Snapshot| matches!(try_begin_operation(&Intent::Restart(None), snapshot), Err(Ok(refusal)) if refusal.rule.code == "MDB765");
+    assert!(is_refused(&snapshot));
+
     // The hook may shut the server down.
-    seen.objects.stateful_set.layout.pre_stop = true;
-    assert!(!refused(&seen));
+    snapshot.objects.stateful_set.layout.has_pre_stop_hook = true;
+    assert!(!is_refused(&snapshot));
 }
 
-/// Its start script takes it for the first member.
+/// The member's start script mistakes it for the first member.
 #[test]
-fn a_restarted_member_that_bootstraps_its_own_cluster_ends_it() {
+fn a_member_that_bootstraps_its_own_cluster_ends_the_restart() {
     let healthy = healthy_galera();
-    let restart = new(&Intent::Restart(None), &healthy);
-    let mut apart = split_brain();
-    apart
+    let restart = begin_test_operation(&Intent::Restart(None), &healthy);
+    let mut split_cluster = split_brain_galera();
+    split_cluster
         .members
         .get_mut(&Ordinal(2))
         .unwrap()
@@ -79,10 +87,11 @@ fn a_restarted_member_that_bootstraps_its_own_cluster_ends_it() {
         .as_mut()
         .unwrap()
         .uid = "another".to_owned();
-    galera_of(&mut apart, 2)
+    galera_state_mut(&mut split_cluster, 2)
         .view
         .retain(|row| row.name == "db-2");
-    match restart.next(&apart) {
+
+    match restart.decide_next(&split_cluster) {
         Ok(Decision::Refuse(refusal)) => assert_eq!(refusal.rule.code, "MDB766", "{refusal:?}"),
         other => panic!("{other:?}"),
     }

@@ -3,36 +3,36 @@
 use crate::decide::operation::plan::Refusal;
 use crate::model::folders::FolderContents;
 use crate::model::kubernetes::VolumeSource;
-use crate::model::testing::{server_of, single};
+use crate::model::testing::{server_report_mut, single_server_snapshot};
 
 use super::*;
 
-fn refused(seen: &Snapshot, goal: Goal) -> Option<Refusal> {
-    begun(&plainly(goal), seen)
+fn storage_refusal(snapshot: &Snapshot, goal: Goal) -> Option<Refusal> {
+    try_begin_operation(&default_intent(goal), snapshot)
         .err()?
         .ok()
         .filter(|refusal| refusal.rule.code == "MDB708")
 }
 
 #[test]
-fn no_pod_is_ended_that_takes_its_data_along() {
+fn no_pod_is_stopped_whose_data_would_be_deleted_with_it() {
     type Change = fn(&mut Snapshot);
     let changes: [(&str, Change); 4] = [
-        ("mounted elsewhere", |seen| {
-            seen.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned();
+        ("mounted elsewhere", |snapshot| {
+            snapshot.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned();
         }),
-        ("emptyDir", |seen| {
-            seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+        ("emptyDir", |snapshot| {
+            snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
         }),
-        ("no volume", |seen| {
-            seen.objects.stateful_set.layout.mounts.clear();
+        ("no volume", |snapshot| {
+            snapshot.objects.stateful_set.layout.mounts.clear();
         }),
-        ("redo log", |seen| {
+        ("redo log", |snapshot| {
             let folders = [
                 (FolderContents::Data, "/var/lib/mysql/"),
                 (FolderContents::RedoLog, "/redo"),
             ];
-            server_of(seen, 0).folders = folders
+            server_report_mut(snapshot, 0).folders = folders
                 .map(|(contents, path)| (contents, path.to_owned()))
                 .into();
         }),
@@ -46,17 +46,19 @@ fn no_pod_is_ended_that_takes_its_data_along() {
         Goal::Upgrade,
         Goal::Restart,
     ];
+
     for (name, change) in changes {
-        for base in [healthy_galera, healthy_replication, single] {
-            let mut seen = base();
+        for base in [healthy_galera, healthy_replication, single_server_snapshot] {
+            let mut snapshot = base();
             assert!(
                 [Goal::Stop, Goal::Upgrade, Goal::Restart]
                     .iter()
-                    .all(|goal| refused(&seen, *goal).is_none())
+                    .all(|goal| storage_refusal(&snapshot, *goal).is_none())
             );
-            change(&mut seen);
+            change(&mut snapshot);
             for goal in goals {
-                let refusal = refused(&seen, goal).unwrap_or_else(|| panic!("{goal:?}: {name}"));
+                let refusal =
+                    storage_refusal(&snapshot, goal).unwrap_or_else(|| panic!("{goal:?}: {name}"));
                 assert!(
                     refusal
                         .summary
@@ -69,26 +71,32 @@ fn no_pod_is_ended_that_takes_its_data_along() {
 }
 
 #[test]
-fn data_in_a_folder_of_the_node_stays_if_the_pod_does() {
+fn host_path_data_is_safe_only_if_the_pod_is_bound_to_its_node() {
     let on_node = |node: Option<&str>| {
-        let mut seen = single();
-        let layout = &mut seen.objects.stateful_set.layout;
+        let mut snapshot = single_server_snapshot();
+        let layout = &mut snapshot.objects.stateful_set.layout;
         layout.mounts[0].source = VolumeSource::HostPath("/srv/mariadb".to_owned());
-        layout.node = node.map(str::to_owned);
-        seen
+        layout.pinned_node = node.map(str::to_owned);
+        snapshot
     };
+
     let bound = on_node(Some("node-0"));
     assert!(
         [Goal::Restart, Goal::Upgrade]
             .iter()
-            .all(|goal| refused(&bound, *goal).is_none())
+            .all(|goal| storage_refusal(&bound, *goal).is_none())
     );
-    let by_hand =
-        |seen: &Snapshot, goal: Goal| format!("{:?}", refused(seen, goal).unwrap().by_hand);
-    assert!(by_hand(&bound, Goal::Stop).contains("--replicas=0"));
-    let words = by_hand(&on_node(None), Goal::Restart);
+
+    let suggested_commands = |snapshot: &Snapshot, goal: Goal| {
+        format!(
+            "{:?}",
+            storage_refusal(snapshot, goal).unwrap().suggested_commands
+        )
+    };
+    assert!(suggested_commands(&bound, Goal::Stop).contains("--replicas=0"));
+    let commands = suggested_commands(&on_node(None), Goal::Restart);
     assert!(
-        words.contains("nodeSelector") && words.contains("node-0"),
-        "{words}"
+        commands.contains("nodeSelector") && commands.contains("node-0"),
+        "{commands}"
     );
 }

@@ -1,9 +1,9 @@
 use serde_json::Value;
 
-use crate::decide::operation::journal::Operation;
-use crate::decide::operation::task::{restored, stored};
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::lifecycle::task::{from_stored_form, to_stored_form};
 
-const JOURNALS: [&str; 14] = [
+const RELEASED_JOURNALS: [&str; 14] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
     include_str!("../../../../tests/fixtures/journals/restart.json"),
     include_str!("../../../../tests/fixtures/journals/scale-in.json"),
@@ -21,29 +21,33 @@ const JOURNALS: [&str; 14] = [
 ];
 
 /// The first value of `old` that `new` does not have.
-fn lost(old: &Value, new: &Value, path: &str) -> Option<String> {
+fn first_lost_value(old: &Value, new: &Value, path: &str) -> Option<String> {
     match (old, new) {
         (Value::Null, _) => None,
         (Value::Object(old), new) => old
             .iter()
-            .find_map(|(key, value)| lost(value, &new[key], &format!("{path}.{key}"))),
+            .find_map(|(key, value)| first_lost_value(value, &new[key], &format!("{path}.{key}"))),
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => old
             .iter()
             .zip(new)
-            .find_map(|(old, new)| lost(old, new, path)),
+            .find_map(|(old, new)| first_lost_value(old, new, path)),
         _ => (old != new).then(|| format!("{path}: {old}, now {new}")),
     }
 }
 
-/// Two people may have two releases: what one writes, the other reads.
+/// Two users may run different releases, and each must be able to read what the other writes.
 #[test]
-fn what_a_release_stored_is_stored_again_whole() {
-    for journal in JOURNALS {
+fn a_journal_of_an_older_release_is_stored_again_without_loss() {
+    for journal in RELEASED_JOURNALS {
         let map: Value = serde_json::from_str(journal).unwrap();
         let old: Value = serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap();
-        let operation: Operation = serde_json::from_value(restored(old.clone())).unwrap();
+        let operation: Operation = serde_json::from_value(from_stored_form(old.clone())).unwrap();
         assert_eq!(
-            lost(&old, &stored(serde_json::to_value(operation).unwrap()), ""),
+            first_lost_value(
+                &old,
+                &to_stored_form(serde_json::to_value(operation).unwrap()),
+                ""
+            ),
             None
         );
     }

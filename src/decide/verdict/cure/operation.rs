@@ -1,43 +1,49 @@
-//! The first command while an operation is unfinished.
+//! The command that findings suggest first while an operation is unfinished.
 
 use crate::decide::finding::{Finding, NextCommand};
-use crate::decide::operation::goal::Goal;
+use crate::decide::operation::plan::goal::Goal;
 use crate::decide::rules::{galera, kubernetes, replication};
-use crate::decide::verdict::scene::Scene;
+use crate::decide::verdict::context::VerdictContext;
 
-/// An unfinished operation explains most findings, and every other operation is refused until it
-/// ends. So the first finding begins with the command that ends it.
-pub(super) fn put_its_command_first(scene: &Scene, findings: &mut [Finding]) {
-    let name = &scene.seen.target.name;
+/// Makes the command that ends an unfinished operation the first command of the first finding. Such
+/// an operation explains most findings, and every other operation is refused until it ends.
+pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &mut [Finding]) {
+    let name = &context.snapshot.target.name;
     let resume = NextCommand::plugin(&format!("operation resume {name}"));
     let show = NextCommand::plugin(&format!("operation show {name}"));
 
-    let mut printed = findings.iter().flat_map(|finding| &finding.next);
-    let Some(command) = printed.find(|it| [&resume, &show].contains(it)).cloned() else {
+    let mut printed = findings.iter().flat_map(|finding| &finding.next_commands);
+    let Some(command) = printed
+        .find(|candidate| [&resume, &show].contains(candidate))
+        .cloned()
+    else {
         return;
     };
 
     let first_command = match findings.iter().find_map(deletion_of_hung_pod) {
         Some(deletion) => deletion.clone(),
-        None if command == resume && waits_for_ever(scene, findings) => {
+        None if command == resume && would_wait_forever(context, findings) => {
             NextCommand::plugin(&format!("operation abort {name} --give-up"))
         }
         None => command,
     };
-    findings[0].next.retain(|other| *other != first_command);
-    findings[0].next.insert(0, first_command);
+    findings[0]
+        .next_commands
+        .retain(|other| *other != first_command);
+    findings[0].next_commands.insert(0, first_command);
 }
 
-/// It requires no lock, and the operation would wait for that server.
+/// The `kubectl delete` command of a finding about a hung server. It requires no lock, and the
+/// operation would wait for that server.
 fn deletion_of_hung_pod(finding: &Finding) -> Option<&NextCommand> {
     let is_deletion = |command: &&NextCommand| matches!(command, NextCommand::Kubectl(args) if args[0] == "delete");
-    let first = finding.next.first().filter(is_deletion);
+    let first = finding.next_commands.first().filter(is_deletion);
     first.filter(|_| finding.rule == &kubernetes::SERVER_HANGS)
 }
 
 /// Whether the operation waits for a healthy cluster, and only another operation can restore that.
-fn waits_for_ever(scene: &Scene, findings: &[Finding]) -> bool {
-    let Some(goal) = unfinished_goal(scene) else {
+fn would_wait_forever(context: &VerdictContext, findings: &[Finding]) -> bool {
+    let Some(goal) = unfinished_goal(context) else {
         return false;
     };
     let replaces_pods = matches!(goal, Goal::Stop | Goal::Restart | Goal::Upgrade);
@@ -47,10 +53,12 @@ fn waits_for_ever(scene: &Scene, findings: &[Finding]) -> bool {
     findings.iter().any(|finding| match *finding.rule {
         galera::NO_PRIMARY | galera::ALL_DOWN => requires_running_cluster,
         kubernetes::SCALED_TO_ZERO => requires_running_cluster && goal != Goal::Stop,
-        kubernetes::CRASH_LOOP => goal == Goal::Stop && scene.up().next().is_none(),
+        kubernetes::CRASH_LOOP => {
+            goal == Goal::Stop && context.responding_servers().next().is_none()
+        }
         kubernetes::UNSCHEDULABLE => replaces_pods && super::has_plugin_command(finding),
         kubernetes::SERVER_HANGS
-        | galera::ZOMBIE
+        | galera::DISCONNECTED
         | galera::INCONSISTENT
         | galera::SPLIT_BRAIN
         | replication::SQL_STOPPED
@@ -63,15 +71,16 @@ fn waits_for_ever(scene: &Scene, findings: &[Finding]) -> bool {
     })
 }
 
-/// `None` also for an operation of a newer version.
-fn unfinished_goal(scene: &Scene) -> Option<Goal> {
-    let unfinished = scene
-        .seen
+/// The goal of the unfinished operation. `None` if there is none, or if a newer version of the
+/// plugin started it.
+fn unfinished_goal(context: &VerdictContext) -> Option<Goal> {
+    let unfinished = context
+        .snapshot
         .objects
-        .undertaking
+        .journal_summary
         .known()
         .ok()?
-        .unfinished
+        .unfinished_operation
         .as_ref()?;
     serde_json::from_value(unfinished.goal.as_str().into()).ok()
 }

@@ -1,116 +1,142 @@
-//! The commands that bring pods back: hung ones, those without a volume, and all after a scale to 0.
+//! The commands that bring pods back: hung ones, those without a volume, and all after a scale to
+//! 0.
 
 use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
-use crate::decide::verdict::scene::Scene;
-use crate::decide::volumes::members;
+use crate::decide::volumes::member_count_on_volumes;
 use crate::model::kubernetes::{Claim, PodManagement};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
 
-use super::{ordinals_of, replication};
+use super::{affected_ordinals, replication};
 
-/// For a StatefulSet that another client has scaled to 0. Only the volumes show whether it is a
-/// Galera cluster: `galera recover` reads them, and prints how to start any other kind.
-pub(super) fn start_unrecorded(scene: &Scene) -> Vec<NextCommand> {
-    let name = &scene.seen.target.name;
-    let declared_mode = scene.seen.objects.manager.view().map(|view| view.spec.mode);
+/// The commands that start a StatefulSet which another client has scaled to 0. Only the volumes
+/// show whether it is a Galera cluster: `galera recover` reads them, and prints how to start any
+/// other kind.
+pub(super) fn scaled_to_zero_commands(context: &VerdictContext) -> Vec<NextCommand> {
+    let name = &context.snapshot.target.name;
+    let declared_mode = context
+        .snapshot
+        .objects
+        .manager
+        .operator_view()
+        .map(|view| view.spec.mode);
 
-    let start = NextCommand::plugin(&match (declared_mode, members(scene.seen)) {
+    let start = NextCommand::plugin(&match (
+        declared_mode,
+        member_count_on_volumes(context.snapshot),
+    ) {
         (Some(ClusterMode::Galera), _) => format!("galera recover {name}"),
         (None, Some(count @ 2..)) => format!("galera recover {name} --replicas {count}"),
         _ => format!("start {name}"),
     });
-    delete_stuck_pods(scene)
-        .into_iter()
-        .chain([start])
-        .collect()
+    let mut commands = Vec::new();
+    commands.extend(delete_stuck_pods_command(context));
+    commands.push(start);
+    commands
 }
 
-/// With `OrderedReady`, a scale to 0 stops at pods that are not Ready (safety B1).
-fn delete_stuck_pods(scene: &Scene) -> Option<NextCommand> {
-    let set = &scene.seen.objects.stateful_set;
+/// The command that deletes the pods which a scale to 0 has left: with `OrderedReady`, it stops at
+/// pods that are not Ready (safety B1).
+fn delete_stuck_pods_command(context: &VerdictContext) -> Option<NextCommand> {
+    let set = &context.snapshot.objects.stateful_set;
     let is_stuck = set.pod_management == PodManagement::OrderedReady
-        && scene.pods().filter(|(_, pod)| !pod.ready).count() > 1
-        && !galera::has_primary(scene);
+        && context.pods().filter(|(_, pod)| !pod.is_ready).count() > 1
+        && !galera::has_primary_component(context);
     let keeps_data = !set.deletes_claims_when_scaled
-        && scene
+        && context
             .pods()
-            .all(|(ordinal, _)| data_outlives_pod(scene, ordinal));
+            .all(|(ordinal, _)| data_outlives_pod(context, ordinal));
 
-    let names: Vec<&str> = scene.pods().map(|(_, pod)| pod.name.as_str()).collect();
-    (is_stuck && keeps_data && scene.is_galera())
+    let names: Vec<&str> = context.pods().map(|(_, pod)| pod.name.as_str()).collect();
+    (is_stuck && keeps_data && context.is_galera())
         .then(|| NextCommand::kubectl(&format!("delete pod {}", names.join(" "))))
 }
 
-/// `restart` requires that all other servers are healthy and that no operation is unfinished. So
-/// where the cluster is known to continue without the pod, the pod is simply deleted.
-pub(super) fn restart_hung_servers(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
+/// The commands that restart hung servers. `restart` requires that all other servers are healthy
+/// and that no operation is unfinished. So where the cluster is known to continue without the pod,
+/// the pod is simply deleted.
+pub(super) fn hung_server_commands(
+    context: &VerdictContext,
+    finding: &Finding,
+) -> Vec<NextCommand> {
     let restart = |ordinal| {
-        let (name, pod) = (&scene.seen.target.name, scene.pod_name(ordinal));
-        if can_be_spared(scene, ordinal) {
+        let name = &context.snapshot.target.name;
+        let pod = context.pod_name(ordinal);
+        if can_continue_without(context, ordinal) {
             NextCommand::kubectl(&format!("delete pod {pod}"))
         } else {
             NextCommand::plugin(&format!("restart {name} --pod {pod}"))
         }
     };
 
-    ordinals_of(scene, finding)
-        .filter(|ordinal| data_outlives_pod(scene, *ordinal))
+    affected_ordinals(context, finding)
+        .filter(|ordinal| data_outlives_pod(context, *ordinal))
         .map(restart)
         .collect()
 }
 
-/// Whether it is a replica of a running primary, or a Galera member that the others keep their
-/// quorum without, and that joins them at its next start.
-fn can_be_spared(scene: &Scene, ordinal: Ordinal) -> bool {
-    if !scene.is_galera() {
-        return replication::running_primary(scene).is_some_and(|primary| primary != ordinal)
-            && (scene.files(ordinal)).is_some_and(|disk| disk.starts_read_only != Some(false));
+/// Whether the cluster continues without this server: it is a replica of a running primary, or a
+/// Galera member that is not needed for the quorum and rejoins at its next start.
+fn can_continue_without(context: &VerdictContext, ordinal: Ordinal) -> bool {
+    if !context.is_galera() {
+        return replication::running_primary(context).is_some_and(|primary| primary != ordinal)
+            && (context.files(ordinal)).is_some_and(|disk| disk.starts_read_only != Some(false));
     }
 
-    let layout = &scene.seen.objects.stateful_set.layout;
+    let layout = &context.snapshot.objects.stateful_set.layout;
     let joins_again = layout.bootstrap_switches.is_empty()
-        && (scene.files(ordinal)).is_some_and(|disk| disk.bootstrap_switches.is_empty());
-    let keeps_quorum = scene.groups.primaries().any(|component| {
+        && (context.files(ordinal)).is_some_and(|disk| disk.bootstrap_switches.is_empty());
+    let keeps_quorum = context.groups.primary_components().any(|component| {
         component
             .ordinals
             .iter()
-            .all(|other| scene.serves(*other) == Some(true))
-            && match component.others.len() {
+            .all(|other| context.can_serve_clients(*other) == Some(true))
+            && match component.other_members.len() {
                 0 => true,
                 1 => component
-                    .quorum(scene.seen)
-                    .is_some_and(|quorum| quorum.spare() > 0),
+                    .quorum(context.snapshot)
+                    .is_some_and(|quorum| quorum.tolerated_failures() > 0),
                 _ => false,
             }
     });
     joins_again && keeps_quorum
 }
 
-fn claims_of<'a>(scene: &Scene<'a>, ordinal: Ordinal) -> Option<impl Iterator<Item = &'a Claim>> {
-    let names = &scene.pod(ordinal)?.claims;
-    let claims = scene.seen.objects.claims.known().ok()?;
+fn pod_claims<'a>(
+    context: &VerdictContext<'a>,
+    ordinal: Ordinal,
+) -> Option<impl Iterator<Item = &'a Claim>> {
+    let names = &context.pod(ordinal)?.claim_names;
+    let claims = context.snapshot.objects.claims.known().ok()?;
     Some(claims.iter().filter(|claim| names.contains(&claim.name)))
 }
 
-fn data_outlives_pod(scene: &Scene, ordinal: Ordinal) -> bool {
-    let stays = |claim: &Claim| claim.deletion.is_none() && claim.deleted_with.is_none();
-    scene.seen.lost_with_pod(ordinal).is_none()
-        && claims_of(scene, ordinal).is_some_and(|mut claims| claims.all(stays))
+fn data_outlives_pod(context: &VerdictContext, ordinal: Ordinal) -> bool {
+    let is_retained =
+        |claim: &Claim| claim.deletion_timestamp.is_none() && claim.owner_pod.is_none();
+    context.snapshot.folder_lost_with_pod(ordinal).is_none()
+        && pod_claims(context, ordinal).is_some_and(|mut claims| claims.all(is_retained))
 }
 
-/// For pods that wait for a volume on the disk of a node that is down, while a server that can be
-/// copied runs.
-pub(super) fn replace_lost_volumes(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
-    if !super::can_be_copied(scene, finding) {
+/// The `rebuild --new-volume` commands for pods that wait for a volume on the disk of a node that
+/// is down. There are none unless a server that can be copied is running.
+pub(super) fn lost_volume_commands(
+    context: &VerdictContext,
+    finding: &Finding,
+) -> Vec<NextCommand> {
+    if !super::has_copy_source(context, finding) {
         return Vec::new();
     }
 
-    let is_lost = |claim: &Claim| claim.is_local == Some(true) && scene.seen.is_node_down(claim);
-    ordinals_of(scene, finding)
-        .filter(|ordinal| claims_of(scene, *ordinal).is_some_and(|mut claims| claims.any(is_lost)))
-        .map(|ordinal| format!("rebuild {} --new-volume", scene.pod_name(ordinal)))
+    let is_lost =
+        |claim: &Claim| claim.is_local == Some(true) && context.snapshot.is_node_down(claim);
+    affected_ordinals(context, finding)
+        .filter(|ordinal| {
+            pod_claims(context, *ordinal).is_some_and(|mut claims| claims.any(is_lost))
+        })
+        .map(|ordinal| format!("rebuild {} --new-volume", context.pod_name(ordinal)))
         .map(|line| NextCommand::plugin(&line))
         .collect()
 }

@@ -1,19 +1,19 @@
 //! The commands that repair findings about replication.
 
-use crate::decide::exit::Standing;
+use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::replication as rule;
-use crate::decide::verdict::replication::gtids::lost;
-use crate::decide::verdict::scene::Scene;
-use crate::model::kubernetes::POD_NAME;
+use crate::decide::verdict::context::VerdictContext;
+use crate::decide::verdict::replication::gtids::transactions_lost_by_primary;
+use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::topology::{Primary, Topology};
 
-use super::{ordinals_of, rebuild_each};
+use super::{affected_ordinals, rebuild_commands};
 
-/// The replica needs a copy of another server.
-const NEEDS_COPY: &[&Rule] = &[
+/// The rules whose repair is to give the replica a copy of another server.
+const NEEDS_COPY_RULES: &[&Rule] = &[
     &rule::SQL_STOPPED,
     &rule::PURGED,
     &rule::DIVERGED,
@@ -23,167 +23,192 @@ const NEEDS_COPY: &[&Rule] = &[
     &rule::ERRANT,
 ];
 
-/// The server has to become a replica of the primary.
-const NEEDS_ATTACHING: &[&Rule] = &[&rule::WRONG_SOURCE, &rule::NOT_REPLICATING];
+/// The rules whose repair is to make the server a replica of the primary.
+const NEEDS_ATTACHING_RULES: &[&Rule] = &[&rule::WRONG_SOURCE, &rule::NOT_REPLICATING];
 
 /// Whether the repair of this finding may have to wait until another server is back.
-pub(super) fn depends_on_others(rule: &Rule) -> bool {
-    let of_roles = [
+pub(super) fn may_need_other_server(rule: &Rule) -> bool {
+    let role_rules = [
         &rule::NO_PRIMARY,
         &rule::PRIMARY_READ_ONLY,
         &rule::TWO_WRITABLE,
         &rule::STOPPED,
     ];
-    [&of_roles, NEEDS_COPY, NEEDS_ATTACHING]
+    [&role_rules, NEEDS_COPY_RULES, NEEDS_ATTACHING_RULES]
         .concat()
         .contains(&rule)
 }
 
-fn primary(scene: &Scene) -> Option<Ordinal> {
-    match scene.topology {
+fn primary_ordinal(context: &VerdictContext) -> Option<Ordinal> {
+    match context.topology {
         Topology::Replication {
             primary: Primary::Pod(primary),
         } => Some(primary),
-        Topology::Single => scene.up().next().map(|(ordinal, _)| ordinal),
+        Topology::Single => context
+            .responding_servers()
+            .next()
+            .map(|(ordinal, _)| ordinal),
         _ => None,
     }
 }
 
 /// The primary, if it responds and has all that it ever wrote. Otherwise the replicas may have the
 /// only good copies, and even `START SLAVE` would discard their relay logs.
-pub(super) fn running_primary(scene: &Scene) -> Option<Ordinal> {
-    primary(scene).filter(|primary| {
-        scene.standing(*primary) == Standing::Up && lost(scene.seen, *primary).is_empty()
+pub(super) fn running_primary(context: &VerdictContext) -> Option<Ordinal> {
+    primary_ordinal(context).filter(|primary| {
+        context.availability(*primary) == ServerAvailability::Responding
+            && transactions_lost_by_primary(context.snapshot, *primary).is_empty()
     })
 }
 
-/// `failover`, if the finding is about the primary and no operator does that.
-pub(super) fn fail_over_from(scene: &Scene, finding: &Finding) -> Option<NextCommand> {
-    let primary = primary(scene).filter(|primary| scene.standing(*primary) != Standing::Up)?;
-    let is_affected = ordinals_of(scene, finding).any(|ordinal| ordinal == primary);
-    (is_affected && !is_operated(scene))
-        .then(|| NextCommand::plugin(&format!("failover {}", scene.seen.target.name)))
+/// The `failover` command, if the finding is about a primary that does not respond and there is no
+/// operator to fail over.
+pub(super) fn failover_command(context: &VerdictContext, finding: &Finding) -> Option<NextCommand> {
+    let primary = primary_ordinal(context)
+        .filter(|primary| context.availability(*primary) != ServerAvailability::Responding)?;
+    let is_affected = affected_ordinals(context, finding).any(|ordinal| ordinal == primary);
+    (is_affected && !has_operator(context))
+        .then(|| NextCommand::plugin(&format!("failover {}", context.snapshot.target.name)))
 }
 
-fn is_operated(scene: &Scene) -> bool {
-    scene.seen.objects.manager.operator().is_some()
+fn has_operator(context: &VerdictContext) -> bool {
+    context.snapshot.objects.manager.operator().is_some()
 }
 
-pub(super) fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
-    let name = &scene.seen.target.name;
+pub(super) fn replication_repair_commands(
+    context: &VerdictContext,
+    finding: &Finding,
+) -> Vec<NextCommand> {
+    let name = &context.snapshot.target.name;
     if finding.rule == &rule::INDEPENDENT {
         return vec![NextCommand::plugin(&format!("verify-data {name}"))];
     }
-    let Some(primary) = running_primary(scene) else {
+    let Some(primary) = running_primary(context) else {
         return Vec::new();
     };
 
-    let others = || ordinals_of(scene, finding).filter(|ordinal| *ordinal != primary);
+    let others = || affected_ordinals(context, finding).filter(|ordinal| *ordinal != primary);
     match *finding.rule {
-        _ if NEEDS_ATTACHING.contains(&finding.rule) && !is_operated(scene) => {
-            vec![attach_all(scene, primary)]
+        _ if NEEDS_ATTACHING_RULES.contains(&finding.rule) && !has_operator(context) => {
+            vec![attach_replicas_command(context, primary)]
         }
-        _ if NEEDS_ATTACHING.contains(&finding.rule) || NEEDS_COPY.contains(&finding.rule) => {
-            rebuild_each(&scene.names(others()))
+        _ if NEEDS_ATTACHING_RULES.contains(&finding.rule)
+            || NEEDS_COPY_RULES.contains(&finding.rule) =>
+        {
+            rebuild_commands(&context.pod_names(others()))
         }
-        rule::CHAINED if !is_operated(scene) => vec![attach_all(scene, primary)],
-        rule::PRIMARY_READ_ONLY if finding.next.is_empty() => {
-            make_operators_primary_writable(scene, primary)
+        rule::CHAINED if !has_operator(context) => vec![attach_replicas_command(context, primary)],
+        rule::PRIMARY_READ_ONLY if finding.next_commands.is_empty() => {
+            writable_primary_command(context, primary)
                 .into_iter()
                 .collect()
         }
         rule::STOPPED => others()
-            .map(|replica| start_replica(scene, replica))
+            .map(|replica| start_replica_command(context, replica))
             .collect(),
         rule::LAG => others()
-            .map(|replica| show_threads(scene, replica))
+            .map(|replica| process_list_command(context, replica))
             .collect(),
-        rule::SERVICE_ELSEWHERE => point_services_to(scene, primary),
+        rule::SERVICE_ELSEWHERE => repoint_service_commands(context, primary),
         _ => Vec::new(),
     }
 }
 
-fn server<'a>(scene: &Scene<'a>, ordinal: Ordinal) -> Option<&'a Server> {
-    scene.member(ordinal)?.server.known().ok()
+fn responding_server<'a>(context: &VerdictContext<'a>, ordinal: Ordinal) -> Option<&'a Server> {
+    context.member(ordinal)?.server.known().ok()
 }
 
-/// With the present primary, `switchover` only makes the other servers its replicas.
-fn attach_all(scene: &Scene, primary: Ordinal) -> NextCommand {
-    let (name, pod) = (&scene.seen.target.name, scene.pod_name(primary));
+/// The `switchover` to the present primary, which only makes the other servers its replicas.
+fn attach_replicas_command(context: &VerdictContext, primary: Ordinal) -> NextCommand {
+    let name = &context.snapshot.target.name;
+    let pod = context.pod_name(primary);
     NextCommand::plugin(&format!("switchover {name} --to {pod}"))
 }
 
-/// Only if mariadb-operator agrees on the primary and is not moving it, and all other servers are
-/// read-only replicas.
-fn make_operators_primary_writable(scene: &Scene, primary: Ordinal) -> Option<NextCommand> {
-    let objects = &scene.seen.objects;
-    let view = objects.manager.view()?;
+/// The command that makes the primary writable, but only if mariadb-operator agrees on the primary
+/// and is not moving it, and all other servers are read-only replicas.
+fn writable_primary_command(context: &VerdictContext, primary: Ordinal) -> Option<NextCommand> {
+    let objects = &context.snapshot.objects;
+    let view = objects.manager.operator_view()?;
     let is_settled = view.status.current_primary_index == Some(primary)
         && view
             .spec
             .primary_index
             .is_none_or(|wanted| wanted == primary)
-        && !view.status.denies("PrimarySwitched")
+        && !view.status.is_condition_false("PrimarySwitched")
         && objects
-            .undertaking
+            .journal_summary
             .known()
-            .is_ok_and(|it| it.unfinished.is_none());
+            .is_ok_and(|undertaking| undertaking.unfinished_operation.is_none());
 
     let is_replica = |ordinal| {
-        server(scene, ordinal).is_some_and(|server| server.read_only && !server.channels.is_empty())
+        responding_server(context, ordinal)
+            .is_some_and(|server| server.read_only && !server.channels.is_empty())
     };
-    let has_no_rival = scene
-        .wanted()
+    let has_no_rival = context
+        .desired_ordinals()
         .all(|ordinal| (ordinal == primary) != is_replica(ordinal));
 
-    let (name, pod) = (&scene.seen.target.name, scene.pod_name(primary));
+    let name = &context.snapshot.target.name;
+    let pod = context.pod_name(primary);
     (is_settled && has_no_rival)
-        .then(|| NextCommand::write(name, &pod, "SET GLOBAL read_only = OFF"))
+        .then(|| NextCommand::sql_write(name, &pod, "SET GLOBAL read_only = OFF"))
 }
 
-/// Shows what the replica is applying, and what else keeps it busy.
-fn show_threads(scene: &Scene, replica: Ordinal) -> NextCommand {
-    let (name, pod) = (&scene.seen.target.name, scene.pod_name(replica));
+/// The command that shows what the replica is applying, and what else keeps it busy.
+fn process_list_command(context: &VerdictContext, replica: Ordinal) -> NextCommand {
+    let name = &context.snapshot.target.name;
+    let pod = context.pod_name(replica);
     let query = "SELECT user, time, state, info FROM information_schema.PROCESSLIST";
-    let words = ["sql", name, "--on", &pod, "-e", query];
-    NextCommand::Plugin(words.map(str::to_owned).to_vec())
+    let args = ["sql", name, "--on", &pod, "-e", query];
+    NextCommand::Plugin(args.map(str::to_owned).to_vec())
 }
 
-fn start_replica(scene: &Scene, replica: Ordinal) -> NextCommand {
-    let has_named_channel = server(scene, replica)
-        .is_some_and(|server| server.channels.iter().any(|it| !it.name.is_empty()));
+fn start_replica_command(context: &VerdictContext, replica: Ordinal) -> NextCommand {
+    let has_named_channel = responding_server(context, replica).is_some_and(|server| {
+        server
+            .channels
+            .iter()
+            .any(|channel| !channel.name.is_empty())
+    });
     let statement = if has_named_channel {
         "START ALL SLAVES"
     } else {
         "START SLAVE"
     };
-    NextCommand::write(&scene.seen.target.name, &scene.pod_name(replica), statement)
+    NextCommand::sql_write(
+        &context.snapshot.target.name,
+        &context.pod_name(replica),
+        statement,
+    )
 }
 
-/// The patch for the only Service for writers, if it selects a read-only replica by its name.
-fn point_services_to(scene: &Scene, primary: Ordinal) -> Vec<NextCommand> {
-    let services = scene
-        .seen
+/// The command that points the only Service for writers to the primary, if it selects a read-only
+/// replica by its name.
+fn repoint_service_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
+    let services = context
+        .snapshot
         .objects
         .services
         .known()
         .map_or(&[][..], Vec::as_slice);
     let mut by_name = services
         .iter()
-        .filter(|service| !service.headless && !service.is_for_readers())
-        .filter_map(|service| Some((&service.name, service.selector.get(POD_NAME)?)));
+        .filter(|service| !service.is_headless && !service.is_for_readers())
+        .filter_map(|service| Some((&service.name, service.selector.get(POD_NAME_LABEL)?)));
     let (Some((service, selected)), None) = (by_name.next(), by_name.next()) else {
         return Vec::new();
     };
 
-    let selects_replica = Ordinal::of_pod(&scene.seen.target.name, selected)
-        .and_then(|ordinal| server(scene, ordinal))
+    let selects_replica = Ordinal::from_pod_name(&context.snapshot.target.name, selected)
+        .and_then(|ordinal| responding_server(context, ordinal))
         .is_some_and(|server| server.read_only && !server.channels.is_empty());
-    if is_operated(scene) || !selects_replica {
+    if has_operator(context) || !selects_replica {
         return Vec::new();
     }
 
-    let patch = serde_json::json!({"spec": {"selector": {POD_NAME: scene.pod_name(primary)}}});
+    let patch =
+        serde_json::json!({"spec": {"selector": {POD_NAME_LABEL: context.pod_name(primary)}}});
     vec![NextCommand::kubectl(&format!(
         "patch service {service} --type=merge -p {patch}"
     ))]

@@ -1,4 +1,4 @@
-//! Galera: the state files, above all of members that do not run.
+//! Galera findings from the state files, mainly those of members that do not run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,43 +11,50 @@ use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
 use crate::model::recovered::LastStart;
 
-use crate::decide::verdict::scene::{Scene, list, verb};
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-use super::{has_primary, unseen, up};
-use crate::decide::exit::Standing;
+use super::{has_primary_component, responding_members, unresponsive_members};
+use crate::decide::exit::ServerAvailability;
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    found.extend(all_down(scene));
-    found.extend(half_copies(scene));
-    found.extend(distrusted(scene));
-    found.extend(missing(scene));
-    found.extend(broken_views(scene));
-    found.extend(safe_twice(scene));
-    found.extend(histories(scene));
-    found.extend(ahead(scene));
-    found.extend(switches(scene));
-    found
+pub(super) fn state_file_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    findings.extend(check_all_down(context));
+    findings.extend(check_incomplete_copies(context));
+    findings.extend(check_zero_uuid_on_disk(context));
+    findings.extend(check_missing_grastate(context));
+    findings.extend(check_broken_gvwstate(context));
+    findings.extend(check_several_safe_to_bootstrap(context));
+    findings.extend(check_state_uuids_on_disk(context));
+    findings.extend(check_member_ahead(context));
+    findings.extend(bootstrap_switch_findings(context));
+    findings
 }
 
 /// Members whose server accepts no statements, and whose files are known.
-fn quiet<'a>(scene: &Scene<'a>) -> impl Iterator<Item = (Ordinal, &'a Disk)> {
-    scene
-        .seen
+fn members_without_sql<'a>(
+    context: &VerdictContext<'a>,
+) -> impl Iterator<Item = (Ordinal, &'a Disk)> {
+    context
+        .snapshot
         .members
         .keys()
         .copied()
-        .filter(|ordinal| matches!(scene.standing(*ordinal), Standing::Quiet | Standing::Down))
-        .filter_map(|ordinal| Some((ordinal, scene.files(ordinal)?)))
+        .filter(|ordinal| {
+            matches!(
+                context.availability(*ordinal),
+                ServerAvailability::NotAcceptingSql | ServerAvailability::Down
+            )
+        })
+        .filter_map(|ordinal| Some((ordinal, context.files(ordinal)?)))
 }
 
 /// Whether there is certainly no primary component, not even one that could not be queried.
-fn surely_no_primary(scene: &Scene) -> bool {
-    !has_primary(scene) && unseen(scene).is_empty()
+fn is_certainly_without_primary(context: &VerdictContext) -> bool {
+    !has_primary_component(context) && unresponsive_members(context).is_empty()
 }
 
-/// `grastate.dat` and `gvwstate.dat` of one member in one line.
-fn state(disk: &Disk) -> String {
+/// Describes `grastate.dat` and `gvwstate.dat` of one member in one line.
+fn describe_state_files(disk: &Disk) -> String {
     let grastate = match &disk.grastate {
         StateFile::Absent => "no grastate.dat".to_owned(),
         StateFile::Empty => "grastate.dat of 0 bytes".to_owned(),
@@ -58,15 +65,17 @@ fn state(disk: &Disk) -> String {
                 Some(false) => "safe_to_bootstrap 0",
                 None => "no safe_to_bootstrap",
             };
-            format!("{}:{}, {safe}", state.uuid, seqno(state.seqno))
+            format!("{}:{}, {safe}", state.uuid, format_seqno(state.seqno))
         }
     };
+
     let gvwstate = match &disk.gvwstate {
         StateFile::Absent => "no gvwstate.dat",
         StateFile::Empty => "gvwstate.dat of 0 bytes",
         StateFile::Malformed { .. } => "damaged gvwstate.dat",
         StateFile::Parsed(_) => "gvwstate.dat present",
     };
+
     let marks = if disk.transfer_markers.is_empty() {
         String::new()
     } else {
@@ -75,376 +84,457 @@ fn state(disk: &Disk) -> String {
     format!("{grastate}, {gvwstate}{marks}")
 }
 
-fn with_states(
-    scene: &Scene,
+fn with_state_file_evidence(
+    context: &VerdictContext,
     mut finding: Finding,
-    of: impl Fn(Ordinal, &Disk) -> bool,
+    is_affected: impl Fn(Ordinal, &Disk) -> bool,
 ) -> Finding {
-    for (ordinal, disk) in quiet(scene).filter(|(ordinal, disk)| of(*ordinal, disk)) {
-        finding = finding.seen(
-            format!("state files of {}", scene.pod_name(ordinal)),
-            state(disk),
+    for (ordinal, disk) in
+        members_without_sql(context).filter(|(ordinal, disk)| is_affected(*ordinal, disk))
+    {
+        finding = finding.with_evidence(
+            format!("state files of {}", context.pod_name(ordinal)),
+            describe_state_files(disk),
         );
     }
     finding
 }
 
-/// No member responds to SQL, and at least one of them cannot start by itself.
-fn all_down(scene: &Scene) -> Option<Finding> {
-    let wanted: Vec<Ordinal> = scene.wanted().collect();
-    let off =
-        |ordinal: &Ordinal| matches!(scene.standing(*ordinal), Standing::Quiet | Standing::Down);
-    if wanted.is_empty() || !wanted.iter().all(off) || !is_stuck(scene) {
+/// The finding that no member responds to SQL, and that at least one of them cannot start by
+/// itself.
+fn check_all_down(context: &VerdictContext) -> Option<Finding> {
+    let wanted: Vec<Ordinal> = context.desired_ordinals().collect();
+    let is_off = |ordinal: &Ordinal| {
+        matches!(
+            context.availability(*ordinal),
+            ServerAvailability::NotAcceptingSql | ServerAvailability::Down
+        )
+    };
+    if wanted.is_empty() || !wanted.iter().all(is_off) || !is_past_first_start(context) {
         return None;
     }
-    let names = scene.names(wanted);
+
+    let names = context.pod_names(wanted);
     let finding = Finding::new(
         &rule::ALL_DOWN,
         format!(
             "the whole Galera cluster is down: none of {} responds",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    let finding = with_states(scene, finding, |_, _| true);
-    Some(finding.about(names))
+    let finding = with_state_file_evidence(context, finding, |_, _| true);
+    Some(finding.with_pods(names))
 }
 
-pub(super) fn seqno(seqno: Option<u64>) -> String {
+pub(super) fn format_seqno(seqno: Option<u64>) -> String {
     seqno.map_or_else(|| "-1 (unknown)".to_owned(), |seqno| seqno.to_string())
 }
 
-/// Whether no member without SQL may still be bootstrapping the cluster: at a first start, all are down as well, and nothing is wrong.
-pub(super) fn is_stuck(scene: &Scene) -> bool {
+/// Whether every member is down or has run before. This rules out a first start, at which no member
+/// responds either, but nothing is wrong.
+pub(super) fn is_past_first_start(context: &VerdictContext) -> bool {
     let has_history = |ordinal: Ordinal| {
-        let ended = scene
-            .database(ordinal)
-            .is_some_and(|container| container.restarts > 0 || container.last_end.is_some());
-        let on_disk = |disk: &Disk| {
+        let has_ended = context
+            .database_container(ordinal)
+            .is_some_and(|container| {
+                container.restart_count > 0 || container.last_termination.is_some()
+            });
+        let has_saved_state = |disk: &Disk| {
             disk.gvwstate != StateFile::Absent
                 || disk
                     .grastate
                     .parsed()
                     .is_some_and(|state| !state.uuid.is_nil())
         };
-        ended || scene.files(ordinal).is_some_and(on_disk)
+        has_ended || context.files(ordinal).is_some_and(has_saved_state)
     };
-    scene
-        .wanted()
-        .all(|ordinal| scene.standing(ordinal) == Standing::Down || has_history(ordinal))
+
+    context.desired_ordinals().all(|ordinal| {
+        context.availability(ordinal) == ServerAvailability::Down || has_history(ordinal)
+    })
 }
 
-/// Directories with an interrupted state transfer. With a primary component and a running server, it is still in progress.
-fn half_copies(scene: &Scene) -> Option<Finding> {
+/// The finding for directories with an interrupted state transfer. With a primary component and a
+/// running server, the transfer is still in progress.
+fn check_incomplete_copies(context: &VerdictContext) -> Option<Finding> {
     let is_incomplete = |_: Ordinal, disk: &Disk| {
         (disk.grastate == StateFile::Empty || !disk.transfer_markers.is_empty())
-            && rests(scene, disk)
+            && is_transfer_impossible(context, disk)
     };
-    let names = scene.names(
-        quiet(scene)
+    let names = context.pod_names(
+        members_without_sql(context)
             .filter(|(ordinal, disk)| is_incomplete(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
+
     let finding = Finding::new(
-        &rule::HALF_COPY,
+        &rule::INCOMPLETE_COPY,
         format!(
             "the data directory of {} is an incomplete copy",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    let finding = with_states(scene, finding, is_incomplete);
-    (!names.is_empty()).then(|| finding.about(names))
+    let finding = with_state_file_evidence(context, finding, is_incomplete);
+    (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
 /// Whether no state transfer can be running into this directory.
-fn rests(scene: &Scene, disk: &Disk) -> bool {
-    surely_no_primary(scene) || (disk.process == ServerProcess::None && has_primary(scene))
+fn is_transfer_impossible(context: &VerdictContext, disk: &Disk) -> bool {
+    is_certainly_without_primary(context)
+        || (disk.process == ServerProcess::NotRunning && has_primary_component(context))
 }
 
-/// A zero UUID without the marks of a transfer.
-fn distrusted(scene: &Scene) -> Option<Finding> {
-    let nil = |_: Ordinal, disk: &Disk| {
+/// The finding for directories that have a zero UUID but no marker of a state transfer.
+fn check_zero_uuid_on_disk(context: &VerdictContext) -> Option<Finding> {
+    let is_untrusted = |_: Ordinal, disk: &Disk| {
         let is_nil = disk
             .grastate
             .parsed()
             .is_some_and(|state| state.uuid.is_nil());
-        is_nil && disk.transfer_markers.is_empty() && rests(scene, disk)
+        is_nil && disk.transfer_markers.is_empty() && is_transfer_impossible(context, disk)
     };
-    let names = scene.names(
-        quiet(scene)
-            .filter(|(ordinal, disk)| nil(*ordinal, disk))
+    let names = context.pod_names(
+        members_without_sql(context)
+            .filter(|(ordinal, disk)| is_untrusted(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
+
     let finding = Finding::new(
-        &rule::DISTRUSTED,
+        &rule::UNTRUSTED_DIRECTORY,
         format!(
             "the data directory of {} is marked as not to be trusted",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    let finding = with_states(scene, finding, nil);
-    (!names.is_empty()).then(|| finding.about(names))
+    let finding = with_state_file_evidence(context, finding, is_untrusted);
+    (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
-fn missing(scene: &Scene) -> Option<Finding> {
-    let bare = |_: Ordinal, disk: &Disk| disk.initialised && disk.grastate == StateFile::Absent;
-    let names = scene.names(
-        quiet(scene)
-            .filter(|(ordinal, disk)| bare(*ordinal, disk))
+fn check_missing_grastate(context: &VerdictContext) -> Option<Finding> {
+    let lacks_grastate =
+        |_: Ordinal, disk: &Disk| disk.is_initialised && disk.grastate == StateFile::Absent;
+    let names = context.pod_names(
+        members_without_sql(context)
+            .filter(|(ordinal, disk)| lacks_grastate(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
-    if names.is_empty() || !surely_no_primary(scene) {
+    if names.is_empty() || !is_certainly_without_primary(context) {
         return None;
     }
+
     let finding = Finding::new(
         &rule::GRASTATE_MISSING,
         format!(
             "{} {} a database but no grastate.dat",
-            list(&names),
-            verb(&names, "has", "have")
+            join_with_and(&names),
+            singular_or_plural(&names, "has", "have")
         ),
     );
-    Some(with_states(scene, finding, bare).about(names))
+    Some(with_state_file_evidence(context, finding, lacks_grastate).with_pods(names))
 }
 
-fn broken_views(scene: &Scene) -> Option<Finding> {
-    let broken = |_: Ordinal, disk: &Disk| {
+fn check_broken_gvwstate(context: &VerdictContext) -> Option<Finding> {
+    let is_broken = |_: Ordinal, disk: &Disk| {
         matches!(
             disk.gvwstate,
             StateFile::Empty | StateFile::Malformed { .. }
         )
     };
-    let names = scene.names(
-        quiet(scene)
-            .filter(|(ordinal, disk)| broken(*ordinal, disk))
+    let names = context.pod_names(
+        members_without_sql(context)
+            .filter(|(ordinal, disk)| is_broken(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
+
     let finding = Finding::new(
         &rule::GVWSTATE_BROKEN,
         format!(
             "gvwstate.dat of {} is damaged and blocks the start",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    let finding = with_states(scene, finding, broken);
-    (!names.is_empty()).then(|| finding.about(names))
+    let finding = with_state_file_evidence(context, finding, is_broken);
+    (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
-fn safe_twice(scene: &Scene) -> Option<Finding> {
-    let safe = |_: Ordinal, disk: &Disk| {
+fn check_several_safe_to_bootstrap(context: &VerdictContext) -> Option<Finding> {
+    let is_marked_safe = |_: Ordinal, disk: &Disk| {
         disk.grastate
             .parsed()
             .is_some_and(|state| state.safe_to_bootstrap == Some(true))
     };
-    let names = scene.names(
-        quiet(scene)
-            .filter(|(ordinal, disk)| safe(*ordinal, disk))
+    let names = context.pod_names(
+        members_without_sql(context)
+            .filter(|(ordinal, disk)| is_marked_safe(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
-    if names.len() < 2 || !surely_no_primary(scene) {
+    if names.len() < 2 || !is_certainly_without_primary(context) {
         return None;
     }
+
     let finding = Finding::new(
-        &rule::SAFE_TWICE,
-        format!("{} each claim to be safe to bootstrap", list(&names)),
+        &rule::SEVERAL_SAFE_TO_BOOTSTRAP,
+        format!(
+            "{} each claim to be safe to bootstrap",
+            join_with_and(&names)
+        ),
     );
-    Some(with_states(scene, finding, safe).about(names))
+    Some(with_state_file_evidence(context, finding, is_marked_safe).with_pods(names))
 }
 
 /// The state UUIDs of the primary components that respond.
-fn live_histories(scene: &Scene) -> BTreeSet<Uuid> {
-    let primary = up(scene).filter(|(_, galera)| galera.status.is_primary());
+fn primary_state_uuids(context: &VerdictContext) -> BTreeSet<Uuid> {
+    let primary = responding_members(context).filter(|(_, galera)| galera.status.is_primary());
     primary
         .map(|(_, galera)| galera.status.cluster_state_uuid)
         .filter(|uuid| !uuid.is_nil())
         .collect()
 }
 
-/// Directories with another state UUID than the others.
-fn histories(scene: &Scene) -> Option<Finding> {
-    let live = live_histories(scene);
-    let own = |disk: &Disk| {
+/// The finding for directories with another state UUID than the others.
+fn check_state_uuids_on_disk(context: &VerdictContext) -> Option<Finding> {
+    let primary_uuids = primary_state_uuids(context);
+    let saved_uuid = |disk: &Disk| {
         disk.grastate
             .parsed()
             .map(|state| state.uuid)
             .filter(|uuid| !uuid.is_nil())
     };
-    let resting: BTreeSet<Uuid> = quiet(scene).filter_map(|(_, disk)| own(disk)).collect();
+    let saved_uuids: BTreeSet<Uuid> = members_without_sql(context)
+        .filter_map(|(_, disk)| saved_uuid(disk))
+        .collect();
     // Primary components with different state UUIDs are another finding.
-    if live.len() > 1 || resting.is_empty() || live.union(&resting).count() < 2 {
+    if primary_uuids.len() > 1
+        || saved_uuids.is_empty()
+        || primary_uuids.union(&saved_uuids).count() < 2
+    {
         return None;
     }
-    let odd = |_: Ordinal, disk: &Disk| own(disk).is_some_and(|uuid| !live.contains(&uuid));
-    let names = scene.names(
-        quiet(scene)
-            .filter(|(ordinal, disk)| odd(*ordinal, disk))
+
+    let has_other_uuid = |_: Ordinal, disk: &Disk| {
+        saved_uuid(disk).is_some_and(|uuid| !primary_uuids.contains(&uuid))
+    };
+    let names = context.pod_names(
+        members_without_sql(context)
+            .filter(|(ordinal, disk)| has_other_uuid(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
+
     let mut finding = Finding::new(
-        &rule::HISTORIES_ON_DISK,
+        &rule::STATE_UUIDS_DIFFER,
         format!(
             "the data directory of {} has another state UUID",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    for uuid in &live {
-        finding = finding.seen("wsrep_cluster_state_uuid of the primary component", uuid);
+    for uuid in &primary_uuids {
+        finding = finding.with_evidence("wsrep_cluster_state_uuid of the primary component", uuid);
     }
-    Some(with_states(scene, finding, odd).about(names))
+    Some(with_state_file_evidence(context, finding, has_other_uuid).with_pods(names))
 }
 
-/// A stopped member with more transactions than the primary component: by its files, or by the log of its latest start.
-fn ahead(scene: &Scene) -> Option<Finding> {
-    let live = live_histories(scene);
-    let primary = || {
-        up(scene)
+/// The finding for a stopped member with more transactions than the primary component, according to
+/// its files or the log of its latest start.
+fn check_member_ahead(context: &VerdictContext) -> Option<Finding> {
+    let primary_uuids = primary_state_uuids(context);
+    let primary_statuses = || {
+        responding_members(context)
             .filter(|(_, galera)| galera.status.is_primary())
             .map(|(_, galera)| &galera.status)
     };
-    let committed = primary().filter_map(|status| status.last_committed).max()?;
-    // The component will still commit what it has received: the stopped member may only have been faster.
-    let received = primary()
+    let committed = primary_statuses()
+        .filter_map(|status| status.last_committed)
+        .max()?;
+    // The component will still commit what it has received: the stopped member may only have been
+    // faster.
+    let received = primary_statuses()
         .filter_map(|status| {
-            Some(status.last_committed? + status.recv_queue + status.appliers.unwrap_or(1))
+            Some(status.last_committed? + status.recv_queue + status.applier_threads.unwrap_or(1))
         })
         .max()?;
-    let is_beyond = |uuid: &Uuid, seqno: Option<u64>| {
-        live.contains(uuid) && seqno.is_some_and(|seqno| seqno > received)
+
+    let is_ahead = |uuid: &Uuid, seqno: Option<u64>| {
+        primary_uuids.contains(uuid) && seqno.is_some_and(|seqno| seqno > received)
     };
-    let beyond = |_: Ordinal, disk: &Disk| {
+    let is_ahead_on_disk = |_: Ordinal, disk: &Disk| {
         disk.grastate
             .parsed()
-            .is_some_and(|state| is_beyond(&state.uuid, state.seqno))
+            .is_some_and(|state| is_ahead(&state.uuid, state.seqno))
     };
-    let by_files = quiet(scene)
-        .filter(|(ordinal, disk)| beyond(*ordinal, disk))
+
+    let by_files = members_without_sql(context)
+        .filter(|(ordinal, disk)| is_ahead_on_disk(*ordinal, disk))
         .map(|(ordinal, _)| ordinal);
-    let starts: BTreeMap<Ordinal, String> = scene
-        .seen
+    let starts: BTreeMap<Ordinal, String> = context
+        .snapshot
         .last_starts
         .iter()
         .filter_map(|(ordinal, start)| {
             let start = start.known().ok()?.as_ref()?;
-            Some((*ordinal, start_beyond(start, received, is_beyond)?))
+            Some((*ordinal, ahead_evidence_in_log(start, received, is_ahead)?))
         })
         .collect();
+
     let ordinals: BTreeSet<Ordinal> = by_files.chain(starts.keys().copied()).collect();
-    let names = scene.names(ordinals);
+    let names = context.pod_names(ordinals);
     if names.is_empty() {
         return None;
     }
+
     let summary = format!(
         "{} {} transactions that the cluster lacks",
-        list(&names),
-        verb(&names, "has", "have")
+        join_with_and(&names),
+        singular_or_plural(&names, "has", "have")
     );
-    let mut finding = Finding::new(&rule::AHEAD, summary)
-        .seen("wsrep_last_committed of the primary component", committed);
-    for (ordinal, told) in starts {
-        finding = finding.seen(
-            format!("log of the latest start of {}", scene.pod_name(ordinal)),
-            told,
+    let mut finding = Finding::new(&rule::STOPPED_MEMBER_AHEAD, summary)
+        .with_evidence("wsrep_last_committed of the primary component", committed);
+    for (ordinal, evidence) in starts {
+        finding = finding.with_evidence(
+            format!("log of the latest start of {}", context.pod_name(ordinal)),
+            evidence,
         );
     }
-    Some(stopping(scene, with_states(scene, finding, beyond), &names).about(names))
+
+    Some(
+        with_stop_commands(
+            context,
+            with_state_file_evidence(context, finding, is_ahead_on_disk),
+            &names,
+        )
+        .with_pods(names),
+    )
 }
 
-/// The commands that stop all members and keep their volumes: the member that is ahead loses its data after two more starts.
-fn stopping(scene: &Scene, finding: Finding, ahead: &[String]) -> Finding {
-    let (set, name) = (&scene.seen.objects.stateful_set, &scene.seen.target.name);
-    let operated = scene
-        .seen
+/// Adds the commands that stop all members and keep their volumes, because the member that is ahead
+/// loses its data after two more starts.
+fn with_stop_commands(
+    context: &VerdictContext,
+    finding: Finding,
+    pods_ahead: &[String],
+) -> Finding {
+    let set = &context.snapshot.objects.stateful_set;
+    let name = &context.snapshot.target.name;
+    let is_operator_owned = context
+        .snapshot
         .objects
         .manager
         .operator()
-        .is_some_and(|operator| operator.owns);
-    let finding = if operated {
-        finding.plugin(&format!("suspend {name}"))
+        .is_some_and(|operator| operator.owns_stateful_set);
+
+    let finding = if is_operator_owned {
+        finding.suggest_plugin(&format!("suspend {name}"))
     } else {
         finding
     };
-    let keep = r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
+
+    let retain_patch =
+        r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
     let finding = if set.deletes_claims_when_scaled {
-        finding.kubectl(&format!("patch statefulset {name} --type=merge -p {keep}"))
+        finding.suggest_kubectl(&format!(
+            "patch statefulset {name} --type=merge -p {retain_patch}"
+        ))
     } else {
         finding
     };
+
     // Under OrderedReady the controller stops at the first pod that is not Ready (safety B1).
-    let finding = finding.kubectl(&format!("scale statefulset/{name} --replicas=0"));
+    let finding = finding.suggest_kubectl(&format!("scale statefulset/{name} --replicas=0"));
     if set.pod_management == PodManagement::OrderedReady {
-        finding.kubectl(&format!("delete pod {}", ahead.join(" ")))
+        finding.suggest_kubectl(&format!("delete pod {}", pods_ahead.join(" ")))
     } else {
         finding
     }
 }
 
-/// Evidence in the log of a start that the member is ahead of what the primary component has `received`.
-fn start_beyond(
+/// The evidence in the log of a start, if any, that the member is ahead of what the primary
+/// component has `received`.
+fn ahead_evidence_in_log(
     start: &LastStart,
     received: u64,
-    is_beyond: impl Fn(&Uuid, Option<u64>) -> bool,
+    is_ahead: impl Fn(&Uuid, Option<u64>) -> bool,
 ) -> Option<String> {
     match start {
-        LastStart::Rested(at) if is_beyond(&at.uuid, at.seqno) => {
-            Some(format!("it starts from {at}"))
+        LastStart::NothingApplied(position) if is_ahead(&position.uuid, position.seqno) => {
+            Some(format!("it starts from {position}"))
         }
-        LastStart::TurnedAway { own, group } if *own > received => Some(format!(
-            "it has seqno {own}, the group was at {group}, and it aborted (Reversing history)"
+        LastStart::AheadOfGroup {
+            own_seqno,
+            group_seqno,
+        } if *own_seqno > received => Some(format!(
+            "it has seqno {own_seqno}, the group was at {group_seqno}, and it aborted (Reversing history)"
         )),
-        LastStart::Rested(_) | LastStart::TurnedAway { .. } => None,
+        LastStart::NothingApplied(_) | LastStart::AheadOfGroup { .. } => None,
     }
 }
 
-/// Switches that would bootstrap a second cluster.
-fn switches(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let template = &scene.seen.objects.stateful_set.layout.bootstrap_switches;
-    // The running server's own flag came from its start script or from the template, and those are what counts next time;
-    // and its environment is the template's.
-    let lasting = |switch: &&String| {
+/// Findings for settings that would bootstrap a second cluster.
+fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let template = &context
+        .snapshot
+        .objects
+        .stateful_set
+        .layout
+        .bootstrap_switches;
+    // A flag of the running server came from its start script or from the template, and those
+    // decide the next start. Its environment is that of the template.
+    let is_persistent = |switch: &&String| {
         !switch.starts_with("flag ") && (template.is_empty() || !switch.starts_with("environment "))
     };
-    // The operator's own file, which it deletes when the cluster runs.
-    let at_work = scene.seen.objects.manager.view().is_some_and(|view| {
-        view.status.denies("GaleraReady") || view.status.condition("GaleraConfigured").is_none()
-    });
-    let in_use = |switch: &&String| at_work && switch.ends_with("/1-bootstrap.cnf");
-    let of = |disk: &Disk| -> Vec<String> {
+
+    // The operator writes `1-bootstrap.cnf` itself, and deletes it when the cluster runs.
+    let is_operator_bootstrapping = context
+        .snapshot
+        .objects
+        .manager
+        .operator_view()
+        .is_some_and(|view| {
+            view.status.is_condition_false("GaleraReady")
+                || view.status.condition("GaleraConfigured").is_none()
+        });
+    let is_in_use =
+        |switch: &&String| is_operator_bootstrapping && switch.ends_with("/1-bootstrap.cnf");
+    let leftover_switches = |disk: &Disk| -> Vec<String> {
         disk.bootstrap_switches
             .iter()
-            .filter(lasting)
-            .filter(|switch| !in_use(switch))
+            .filter(is_persistent)
+            .filter(|switch| !is_in_use(switch))
             .cloned()
             .collect()
     };
-    let left: Vec<(Ordinal, Vec<String>)> = scene
+
+    let pods_with_switches: Vec<(Ordinal, Vec<String>)> = context
         .pods()
-        .filter_map(|(ordinal, _)| Some((ordinal, of(scene.files(ordinal)?))))
+        .filter_map(|(ordinal, _)| Some((ordinal, leftover_switches(context.files(ordinal)?))))
         .filter(|(_, switches)| !switches.is_empty())
         .collect();
-    if !left.is_empty() {
-        let names = scene.names(left.iter().map(|(ordinal, _)| *ordinal));
+
+    if !pods_with_switches.is_empty() {
+        let names = context.pod_names(pods_with_switches.iter().map(|(ordinal, _)| *ordinal));
         let mut finding = Finding::new(
             &rule::BOOTSTRAP_SWITCH,
-            format!("a bootstrap switch is left on in {}", list(&names)),
+            format!("a bootstrap switch is left on in {}", join_with_and(&names)),
         );
-        for (ordinal, switches) in &left {
-            finding = finding.seen(
-                format!("bootstrap switch of {}", scene.pod_name(*ordinal)),
+        for (ordinal, switches) in &pods_with_switches {
+            finding = finding.with_evidence(
+                format!("bootstrap switch of {}", context.pod_name(*ordinal)),
                 switches.join("; "),
             );
         }
-        found.push(finding.about(names));
+        findings.push(finding.with_pods(names));
     }
+
     if !template.is_empty() {
         let finding = Finding::new(
             &rule::BOOTSTRAP_IN_TEMPLATE,
             "the pod template bootstraps a new cluster at every start",
         )
-        .seen(
-            format!("template of statefulset/{}", scene.seen.target.name),
+        .with_evidence(
+            format!("template of statefulset/{}", context.snapshot.target.name),
             template.join("; "),
         );
-        found.push(finding);
+        findings.push(finding);
     }
-    found
+
+    findings
 }

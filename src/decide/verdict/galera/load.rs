@@ -5,56 +5,57 @@ use std::collections::BTreeSet;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
 use crate::model::names::Ordinal;
-use crate::model::server::{Galera, Server};
+use crate::model::server::{GaleraState, Server};
 use crate::model::wsrep::LocalState;
 
-use super::{say, up};
-use crate::decide::verdict::scene::{Scene, list};
+use super::{responding_members, with_member_evidence};
+use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
 /// The default of `gcs.fc_limit`, for a server that does not report its own.
-const FC_LIMIT: u64 = 16;
-/// Write sets in the send queue from which it is reported.
-const SEND_LIMIT: u64 = 16;
-/// Part of the uptime, in percent, from which pauses are reported.
-const PAUSED_PERCENT: u128 = 5;
-/// Write sets below which a cache that has dropped older ones is called short.
-const SHORT_REACH: u64 = 1000;
+const DEFAULT_FC_LIMIT: u64 = 16;
+/// A send queue with more write sets than this is reported.
+const SEND_QUEUE_THRESHOLD: u64 = 16;
+/// Flow control pauses are reported if they take more than this percentage of the uptime.
+const PAUSED_PERCENT_THRESHOLD: u128 = 5;
+/// A gcache that has dropped older write sets is reported if it keeps fewer than this many.
+const MIN_GCACHE_WRITE_SETS: u64 = 1000;
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let found = [
-        queue(scene),
-        flow_control(scene),
-        paused(scene),
-        sending(scene),
-        reach(scene),
+pub(super) fn load_findings(context: &VerdictContext) -> Vec<Finding> {
+    let findings = [
+        check_receive_queue(context),
+        check_flow_control(context),
+        check_flow_control_pauses(context),
+        check_send_queue(context),
+        check_gcache_reach(context),
     ];
-    found
+    findings
         .into_iter()
         .flatten()
-        .chain(mixed_versions(scene, &rule::MIXED_VERSIONS))
+        .chain(check_mixed_versions(context, &rule::MIXED_VERSIONS))
         .collect()
 }
 
-/// A finding about the members that fit, if any does.
-fn tell(
-    scene: &Scene,
+/// One finding about all members for which `value_of` returns a value, if there are any.
+fn finding_for_members(
+    context: &VerdictContext,
     rule: &'static Rule,
-    says: &str,
-    what: &str,
-    of: impl Fn(&Galera) -> Option<String>,
+    summary_prefix: &str,
+    source: &str,
+    value_of: impl Fn(&GaleraState) -> Option<String>,
 ) -> Option<Finding> {
-    let names: Vec<String> = up(scene)
-        .filter(|(_, galera)| of(galera).is_some())
-        .map(|(ordinal, _)| scene.pod_name(ordinal))
+    let names: Vec<String> = responding_members(context)
+        .filter(|(_, galera)| value_of(galera).is_some())
+        .map(|(ordinal, _)| context.pod_name(ordinal))
         .collect();
-    let finding = Finding::new(rule, format!("{says} {}", list(&names)));
-    let finding = say(scene, finding, what, |_, galera| of(galera)).plugin(&scene.status_command());
-    (!names.is_empty()).then(|| finding.about(names))
+    let finding = Finding::new(rule, format!("{summary_prefix} {}", join_with_and(&names)));
+    let finding = with_member_evidence(context, finding, source, |_, galera| value_of(galera))
+        .suggest_plugin(&context.status_command());
+    (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
-fn queue(scene: &Scene) -> Option<Finding> {
-    tell(
-        scene,
+fn check_receive_queue(context: &VerdictContext) -> Option<Finding> {
+    finding_for_members(
+        context,
         &rule::RECV_QUEUE,
         "write sets wait to be applied on",
         "wsrep_local_recv_queue (gcs.fc_limit)",
@@ -63,56 +64,58 @@ fn queue(scene: &Scene) -> Option<Finding> {
                 .options
                 .get("gcs.fc_limit")
                 .and_then(|limit| limit.parse().ok())
-                .unwrap_or(FC_LIMIT);
+                .unwrap_or(DEFAULT_FC_LIMIT);
             let queue = galera.status.recv_queue;
             (galera.status.is_synced() && queue > limit).then(|| format!("{queue} ({limit})"))
         },
     )
 }
 
-fn flow_control(scene: &Scene) -> Option<Finding> {
-    let is_active = up(scene).any(|(_, galera)| galera.status.flow_control.active);
+fn check_flow_control(context: &VerdictContext) -> Option<Finding> {
+    let is_active =
+        responding_members(context).any(|(_, galera)| galera.status.flow_control.is_active);
     let finding = Finding::new(
         &rule::FLOW_CONTROL,
         "writes on the whole cluster are paused by flow control",
     );
-    let finding = say(
-        scene,
+    let finding = with_member_evidence(
+        context,
         finding,
         "wsrep_flow_control_sent, receive queue",
         |_, galera| {
             galera.status.is_primary().then(|| {
                 format!(
                     "{}, {}",
-                    galera.status.flow_control.sent, galera.status.recv_queue
+                    galera.status.flow_control.pauses_sent, galera.status.recv_queue
                 )
             })
         },
     );
-    is_active.then(|| finding.plugin(&scene.status_command()))
+    is_active.then(|| finding.suggest_plugin(&context.status_command()))
 }
 
-fn paused(scene: &Scene) -> Option<Finding> {
-    let share = |server: &Server| -> Option<u128> {
-        let paused = u128::from(server.galera.as_ref()?.status.flow_control.paused_ns);
-        (paused * 100)
+fn check_flow_control_pauses(context: &VerdictContext) -> Option<Finding> {
+    let paused_percent = |server: &Server| -> Option<u128> {
+        let paused_ns = u128::from(server.galera.as_ref()?.status.flow_control.paused_ns);
+        (paused_ns * 100)
             .checked_div(server.uptime.as_nanos())
-            .filter(|share| *share > PAUSED_PERCENT)
+            .filter(|share| *share > PAUSED_PERCENT_THRESHOLD)
     };
-    let often: Vec<(Ordinal, u128)> = scene
-        .up()
-        .filter_map(|(ordinal, server)| Some((ordinal, share(server)?)))
+    let often_paused: Vec<(Ordinal, u128)> = context
+        .responding_servers()
+        .filter_map(|(ordinal, server)| Some((ordinal, paused_percent(server)?)))
         .collect();
-    let most = often.iter().map(|(_, share)| *share).max()?;
+    let max_percent = often_paused.iter().map(|(_, share)| *share).max()?;
+
     let mut finding = Finding::new(
         &rule::PAUSED_OFTEN,
-        format!("writes were paused for {most} % of the time since the start"),
+        format!("writes were paused for {max_percent} % of the time since the start"),
     );
-    for (ordinal, share) in often {
-        finding = finding.seen(
+    for (ordinal, share) in often_paused {
+        finding = finding.with_evidence(
             format!(
                 "wsrep_flow_control_paused_ns on {}",
-                scene.pod_name(ordinal)
+                context.pod_name(ordinal)
             ),
             format!("{share} % of the uptime"),
         );
@@ -120,79 +123,83 @@ fn paused(scene: &Scene) -> Option<Finding> {
     Some(finding)
 }
 
-fn sending(scene: &Scene) -> Option<Finding> {
-    tell(
-        scene,
+fn check_send_queue(context: &VerdictContext) -> Option<Finding> {
+    finding_for_members(
+        context,
         &rule::SEND_QUEUE,
         "write sets wait to be sent on",
         "wsrep_local_send_queue",
         |galera| {
             let queue = galera.status.send_queue;
-            (queue > SEND_LIMIT).then(|| queue.to_string())
+            (queue > SEND_QUEUE_THRESHOLD).then(|| queue.to_string())
         },
     )
 }
 
-/// How far back the best donor can send write sets.
-fn reach(scene: &Scene) -> Option<Finding> {
-    let can_give = |galera: &Galera| {
+/// The finding that the best donor keeps few write sets in its gcache, or that no donor reports how
+/// many.
+fn check_gcache_reach(context: &VerdictContext) -> Option<Finding> {
+    let can_donate = |galera: &GaleraState| {
         galera.status.is_primary()
             && matches!(
                 galera.status.local_state,
                 LocalState::Synced | LocalState::DonorDesynced
             )
     };
-    let donors: Vec<&Galera> = up(scene)
+    let donors: Vec<&GaleraState> = responding_members(context)
         .map(|(_, galera)| galera)
-        .filter(|galera| can_give(galera))
+        .filter(|galera| can_donate(galera))
         .collect();
-    let last = donors
+    let last_committed = donors
         .iter()
         .filter_map(|galera| galera.status.last_committed)
         .max();
-    let what = "wsrep_local_cached_downto, wsrep_last_committed";
-    let evidence = |finding| {
-        say(scene, finding, what, |_, galera| {
-            let text = |value: Option<u64>| {
+
+    let source = "wsrep_local_cached_downto, wsrep_last_committed";
+    let with_cache_evidence = |finding| {
+        with_member_evidence(context, finding, source, |_, galera| {
+            let or_unknown = |value: Option<u64>| {
                 value.map_or_else(|| "unknown".to_owned(), |value| value.to_string())
             };
-            can_give(galera).then(|| {
+            can_donate(galera).then(|| {
                 format!(
                     "{}, {}",
-                    text(galera.status.cached_downto),
-                    text(galera.status.last_committed)
+                    or_unknown(galera.status.cached_downto),
+                    or_unknown(galera.status.last_committed)
                 )
             })
         })
     };
+
     match donors
         .iter()
         .filter_map(|galera| galera.status.cached_downto)
         .min()
     {
         None if donors.is_empty() => None,
-        None => Some(evidence(Finding::new(
+        None => Some(with_cache_evidence(Finding::new(
             &rule::GCACHE_UNKNOWN,
             "no member reports how far back it can send write sets",
         ))),
-        Some(first) => {
-            let reach = (last? + 1).saturating_sub(first);
+        Some(oldest_cached) => {
+            let reach = (last_committed? + 1).saturating_sub(oldest_cached);
             let summary = format!(
                 "the best donor keeps only {reach} write sets: after a longer absence a member needs an SST"
             );
-            (first > 1 && reach < SHORT_REACH)
-                .then(|| evidence(Finding::new(&rule::GCACHE_SHORT, summary)))
+            (oldest_cached > 1 && reach < MIN_GCACHE_WRITE_SETS)
+                .then(|| with_cache_evidence(Finding::new(&rule::GCACHE_SHORT, summary)))
         }
     }
 }
 
-/// Different versions in one StatefulSet, reported by the rule of the topology.
-pub(in crate::decide::verdict) fn mixed_versions(
-    scene: &Scene,
+/// The finding that the servers of the StatefulSet run different versions. `rule` is the one for
+/// the topology.
+pub(in crate::decide::verdict) fn check_mixed_versions(
+    context: &VerdictContext,
     rule: &'static Rule,
 ) -> Option<Finding> {
-    let versions: BTreeSet<(u32, u32, u32)> = scene
-        .up()
+    let versions: BTreeSet<(u32, u32, u32)> = context
+        .responding_servers()
         .map(|(_, server)| {
             (
                 server.version.major,
@@ -204,17 +211,25 @@ pub(in crate::decide::verdict) fn mixed_versions(
     if versions.len() < 2 {
         return None;
     }
-    let named: Vec<String> = versions
+
+    let version_names: Vec<String> = versions
         .iter()
         .map(|(major, minor, patch)| format!("{major}.{minor}.{patch}"))
         .collect();
-    let mut finding = Finding::new(rule, format!("the servers run {}", list(&named)));
-    for (ordinal, server) in scene.up() {
-        finding = finding.seen(
-            format!("version of {}", scene.pod_name(ordinal)),
+    let mut finding = Finding::new(
+        rule,
+        format!("the servers run {}", join_with_and(&version_names)),
+    );
+    for (ordinal, server) in context.responding_servers() {
+        finding = finding.with_evidence(
+            format!("version of {}", context.pod_name(ordinal)),
             &server.version.text,
         );
     }
+
     // Not `rollout status`: it fails with the strategy OnDelete, which mariadb-operator uses.
-    Some(finding.kubectl(&format!("describe statefulset {}", scene.seen.target.name)))
+    Some(finding.suggest_kubectl(&format!(
+        "describe statefulset {}",
+        context.snapshot.target.name
+    )))
 }

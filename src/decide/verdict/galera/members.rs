@@ -1,98 +1,116 @@
-//! Galera: each member by itself, from its own status or from the files of its container.
+//! Galera findings about single members, from their own status or from the files in their
+//! containers.
 
 use std::collections::BTreeSet;
 
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
-use crate::model::galera::{OtherMemberKind, ist_possible};
-use crate::model::gvwstate::same_server;
+use crate::model::galera::{OtherMemberKind, is_ist_possible};
+use crate::model::gvwstate::is_same_server;
 use crate::model::names::Ordinal;
-use crate::model::position::Position;
-use crate::model::server::Galera;
+use crate::model::position::GaleraPosition;
+use crate::model::server::GaleraState;
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
-use super::files::{is_stuck, seqno};
-use super::{has_primary, say, status_name, unseen, up};
-use crate::decide::exit::Standing;
+use super::files::{format_seqno, is_past_first_start};
+use super::{
+    cluster_status_name, has_primary_component, responding_members, unresponsive_members,
+    with_member_evidence,
+};
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::{
+    VerdictContext, describe_process, join_with_and, singular_or_plural,
+};
 use crate::decide::verdict::kubernetes;
-use crate::decide::verdict::scene::{Scene, list, process, verb};
 
-/// Port of the group communication.
+/// The port of Galera's group communication.
 const GROUP_PORT: u16 = 4567;
-/// Seconds within which a server that starts with a saved view may find the others.
-const REFORM: i64 = 60;
+/// Seconds within which a server that starts with a saved view is expected to find the others.
+const REJOIN_GRACE_SECS: i64 = 60;
 
 /// Rules that describe a member without SQL better than "it is starting".
-const TELLING: &[&str] = &[
-    rule::HALF_COPY.code,
-    rule::DISTRUSTED.code,
+const STATE_FILE_CAUSE_CODES: &[&str] = &[
+    rule::INCOMPLETE_COPY.code,
+    rule::UNTRUSTED_DIRECTORY.code,
     rule::GRASTATE_MISSING.code,
     rule::GVWSTATE_BROKEN.code,
-    rule::HISTORIES_ON_DISK.code,
-    rule::AHEAD.code,
+    rule::STATE_UUIDS_DIFFER.code,
+    rule::STOPPED_MEMBER_AHEAD.code,
 ];
 
-/// `files`: the findings from the state files. A member that they name is not reported as starting, too.
-pub(super) fn findings(scene: &Scene, files: &[Finding]) -> Vec<Finding> {
-    let mut found = answering(scene);
-    let joiners = joiners(scene);
-    found.extend(joining(scene, &joiners));
-    found.extend(donors(scene, &joiners));
-    let quiet = scene.pods().filter(|(ordinal, pod)| {
-        scene.standing(*ordinal) == Standing::Quiet
-            && pod.deletion.is_none()
+/// The findings about single members. A member that `file_findings` name is not also reported as
+/// starting.
+pub(super) fn member_findings(context: &VerdictContext, file_findings: &[Finding]) -> Vec<Finding> {
+    let mut findings = responding_member_findings(context);
+    let joiners = joining_members(context);
+    findings.extend(check_joining(context, &joiners));
+    findings.extend(check_donors(context, &joiners));
+
+    let without_sql = context.pods().filter(|(ordinal, pod)| {
+        context.availability(*ordinal) == ServerAvailability::NotAcceptingSql
+            && pod.deletion_timestamp.is_none()
             && !joiners.contains(ordinal)
-            && !scene.on_bad_node(*ordinal)
+            && !context.is_on_failed_node(*ordinal)
     });
-    for (ordinal, pod) in quiet {
-        let is_told = files.iter().any(|finding| {
-            TELLING.contains(&finding.rule.code) && finding.pods.contains(&pod.name)
+    for (ordinal, pod) in without_sql {
+        let is_explained = file_findings.iter().any(|finding| {
+            STATE_FILE_CAUSE_CODES.contains(&finding.rule.code) && finding.pods.contains(&pod.name)
         });
-        let starting =
-            || (!is_told).then(|| kubernetes::quiet(scene, ordinal, pod).about([&pod.name]));
-        found.extend(
-            limbo(scene, ordinal)
-                .or_else(|| needs_recovery(scene, ordinal))
+        let starting = || {
+            (!is_explained)
+                .then(|| kubernetes::no_sql_finding(context, ordinal, pod).with_pods([&pod.name]))
+        };
+        findings.extend(
+            check_waiting_for_members(context, ordinal)
+                .or_else(|| check_needs_recovery(context, ordinal))
                 .or_else(starting),
         );
     }
-    found
+
+    findings
 }
 
-/// Members that responded, with the first problem of each.
-fn answering(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let mut tell = |rule: &'static Rule, says: [&'static str; 2], of: &dyn Fn(&Galera) -> bool| {
-        let names = scene.names(
-            up(scene)
-                .filter(|(_, galera)| of(galera))
+/// Findings about members that responded, such as a partition, an inconsistency or another state
+/// UUID.
+fn responding_member_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut report = |rule: &'static Rule,
+                      phrases: [&'static str; 2],
+                      is_affected: &dyn Fn(&GaleraState) -> bool| {
+        let names = context.pod_names(
+            responding_members(context)
+                .filter(|(_, galera)| is_affected(galera))
                 .map(|(ordinal, _)| ordinal),
         );
         if let Some(first) = names.first() {
             let finding = Finding::new(
                 rule,
-                format!("{} {}", list(&names), verb(&names, says[0], says[1])),
+                format!(
+                    "{} {}",
+                    join_with_and(&names),
+                    singular_or_plural(&names, phrases[0], phrases[1])
+                ),
             );
-            let finding = say(
-                scene,
+            let finding = with_member_evidence(
+                context,
                 finding,
                 "wsrep_cluster_status, wsrep_local_state_comment",
                 |_, galera| {
                     Some(format!(
                         "{}, {}",
-                        status_name(&galera.status),
+                        cluster_status_name(&galera.status),
                         galera.status.state_comment
                     ))
                 },
             );
             let finding = match rule.code {
-                code if code == rule::STATE_DIFFERS.code => say(
-                    scene,
+                code if code == rule::STATE_DIFFERS.code => with_member_evidence(
+                    context,
                     finding,
                     "local and cluster state UUID",
                     |_, galera| {
-                        of(galera).then(|| {
+                        is_affected(galera).then(|| {
                             format!(
                                 "{}, {}",
                                 galera.status.local_state_uuid, galera.status.cluster_state_uuid
@@ -100,37 +118,39 @@ fn answering(scene: &Scene) -> Vec<Finding> {
                         })
                     },
                 ),
-                code if code == rule::NOT_ACCEPTING.code => say(
-                    scene,
+                code if code == rule::NOT_ACCEPTING.code => with_member_evidence(
+                    context,
                     finding,
                     "wsrep_ready, wsrep_connected",
                     |_, galera| {
-                        of(galera).then(|| {
+                        is_affected(galera).then(|| {
                             format!(
                                 "{}, {}",
-                                on(galera.status.ready),
-                                on(galera.status.connected)
+                                on_off(galera.status.is_ready),
+                                on_off(galera.status.is_connected)
                             )
                         })
                     },
                 ),
                 _ => finding,
             };
-            found.push(
+            findings.push(
                 finding
-                    .kubectl(&format!("logs {first} --tail=50"))
-                    .about(names),
+                    .suggest_kubectl(&format!("logs {first} --tail=50"))
+                    .with_pods(names),
             );
         }
     };
-    let settled = |galera: &Galera| {
+
+    let has_joined = |galera: &GaleraState| {
         matches!(
             galera.status.local_state,
             LocalState::Synced | LocalState::DonorDesynced
         )
     };
-    if has_primary(scene) {
-        tell(
+
+    if has_primary_component(context) {
+        report(
             &rule::PARTITIONED,
             [
                 "cannot reach the primary component",
@@ -142,7 +162,7 @@ fn answering(scene: &Scene) -> Vec<Finding> {
             },
         );
     }
-    tell(
+    report(
         &rule::INCONSISTENT,
         [
             "was voted out of the cluster: its data differs",
@@ -150,21 +170,21 @@ fn answering(scene: &Scene) -> Vec<Finding> {
         ],
         &|galera| galera.status.local_state == LocalState::Inconsistent,
     );
-    tell(
-        &rule::ZOMBIE,
+    report(
+        &rule::DISCONNECTED,
         [
             "has left the cluster for good, but its server still runs",
             "have left the cluster for good, but their servers still run",
         ],
         &|galera| {
-            let gone = matches!(
+            let has_left = matches!(
                 galera.status.cluster_status,
                 ClusterStatus::Disconnected | ClusterStatus::Other(_)
             );
-            gone && galera.status.local_state != LocalState::Inconsistent
+            has_left && galera.status.local_state != LocalState::Inconsistent
         },
     );
-    tell(
+    report(
         &rule::STATE_DIFFERS,
         [
             "has another state UUID than its cluster",
@@ -174,18 +194,18 @@ fn answering(scene: &Scene) -> Vec<Finding> {
             let status = &galera.status;
             let differs = status.local_state_uuid != status.cluster_state_uuid
                 && !status.cluster_state_uuid.is_nil();
-            status.is_primary() && settled(galera) && differs
+            status.is_primary() && has_joined(galera) && differs
         },
     );
-    tell(
+    report(
         &rule::NOT_ACCEPTING,
         [
             "is in the primary component but accepts no statements",
             "are in the primary component but accept no statements",
         ],
-        &|galera| galera.status.is_synced() && !galera.status.serves(),
+        &|galera| galera.status.is_synced() && !galera.status.is_serving(),
     );
-    tell(
+    report(
         &rule::NOT_SYNCED,
         [
             "is in the primary component but not Synced",
@@ -199,40 +219,43 @@ fn answering(scene: &Scene) -> Vec<Finding> {
                 )
         },
     );
-    let without = scene.names(
-        scene
-            .up()
+
+    let without_galera = context.pod_names(
+        context
+            .responding_servers()
             .filter(|(_, server)| server.galera.is_none())
             .map(|(ordinal, _)| ordinal),
     );
-    if let Some(first) = without.first() {
+    if let Some(first) = without_galera.first() {
         let summary = format!(
             "{} {} without Galera, although other servers are a Galera cluster",
-            list(&without),
-            verb(&without, "runs", "run")
+            join_with_and(&without_galera),
+            singular_or_plural(&without_galera, "runs", "run")
         );
-        let finding = Finding::new(&rule::WITHOUT_GALERA, summary).seen(
+        let finding = Finding::new(&rule::WITHOUT_GALERA, summary).with_evidence(
             format!("wsrep_on, wsrep_provider on {first}"),
             "off or none",
         );
-        found.push(
+        findings.push(
             finding
-                .kubectl(&format!("logs {first} --tail=50"))
-                .about(without),
+                .suggest_kubectl(&format!("logs {first} --tail=50"))
+                .with_pods(without_galera),
         );
     }
-    found
+
+    findings
 }
 
-const fn on(switch: bool) -> &'static str {
-    if switch { "ON" } else { "OFF" }
+const fn on_off(is_on: bool) -> &'static str {
+    if is_on { "ON" } else { "OFF" }
 }
 
-/// Members that receive data, by their own status, by the view, or by the marks of a state transfer in their directory.
-fn joiners(scene: &Scene) -> BTreeSet<Ordinal> {
-    let mut joiners = scene.groups.joiners(scene.seen);
+/// Members that receive data, by their own status, by the view, or by the marks of a state transfer
+/// in their directory.
+fn joining_members(context: &VerdictContext) -> BTreeSet<Ordinal> {
+    let mut joiners = context.groups.joiners(context.snapshot);
     joiners.retain(|ordinal| {
-        match scene
+        match context
             .member(*ordinal)
             .and_then(|member| member.server.known().ok())
         {
@@ -243,71 +266,80 @@ fn joiners(scene: &Scene) -> BTreeSet<Ordinal> {
             None => true,
         }
     });
-    let donor_may_exist = has_primary(scene) || !unseen(scene).is_empty();
-    let receives = |ordinal: &Ordinal| {
-        let Some(disk) = scene.files(*ordinal) else {
+
+    let donor_may_exist =
+        has_primary_component(context) || !unresponsive_members(context).is_empty();
+    let is_receiving = |ordinal: &Ordinal| {
+        let Some(disk) = context.files(*ordinal) else {
             return false;
         };
-        scene.standing(*ordinal) == Standing::Quiet
-            && disk.process != ServerProcess::None
-            && shows_transfer(disk)
+        context.availability(*ordinal) == ServerAvailability::NotAcceptingSql
+            && disk.process != ServerProcess::NotRunning
+            && shows_state_transfer(disk)
     };
     joiners.extend(
-        scene
-            .seen
+        context
+            .snapshot
             .members
             .keys()
             .copied()
-            .filter(|ordinal| donor_may_exist && receives(ordinal)),
+            .filter(|ordinal| donor_may_exist && is_receiving(ordinal)),
     );
+
     joiners
 }
 
-/// A running or interrupted state transfer: marks, a 0-byte `grastate.dat`, or a zero UUID in it.
-pub(super) fn shows_transfer(disk: &Disk) -> bool {
-    let distrusted = match &disk.grastate {
+/// Whether the files show a running or interrupted state transfer: markers, a 0-byte
+/// `grastate.dat`, or a zero UUID in it.
+pub(super) fn shows_state_transfer(disk: &Disk) -> bool {
+    let is_state_invalid = match &disk.grastate {
         StateFile::Empty => true,
         StateFile::Parsed(state) => state.uuid.is_nil(),
         StateFile::Absent | StateFile::Malformed { .. } => false,
     };
-    distrusted || !disk.transfer_markers.is_empty()
+    is_state_invalid || !disk.transfer_markers.is_empty()
 }
 
-fn joining(scene: &Scene, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
-    let names = scene.names(joiners.iter().copied());
+fn check_joining(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
+    let names = context.pod_names(joiners.iter().copied());
     let first = names.first()?;
+
     let mut finding = Finding::new(
         &rule::JOINING,
         format!(
             "{} {} data",
-            list(&names),
-            verb(&names, "is joining and receives", "are joining and receive")
+            join_with_and(&names),
+            singular_or_plural(&names, "is joining and receives", "are joining and receive")
         ),
     );
     for ordinal in joiners {
-        let name = scene.pod_name(*ordinal);
-        if let Some((_, galera)) = up(scene).find(|(up, _)| up == ordinal) {
-            finding = finding.seen(
+        let name = context.pod_name(*ordinal);
+        if let Some((_, galera)) = responding_members(context).find(|(other, _)| other == ordinal) {
+            finding = finding.with_evidence(
                 format!("wsrep_local_state_comment on {name}"),
                 &galera.status.state_comment,
             );
-        } else if let Some(disk) = scene.files(*ordinal) {
-            finding = finding.seen(format!("data directory of {name}"), transfer(scene, disk));
+        } else if let Some(disk) = context.files(*ordinal) {
+            finding = finding.with_evidence(
+                format!("data directory of {name}"),
+                describe_join_method(context, disk),
+            );
         }
-        if let Some(progress) = super::transfer::progress(scene, *ordinal) {
-            finding = finding.seen(format!("state transfer into {name}"), progress);
+        if let Some(progress) = super::transfer::transfer_progress(context, *ordinal) {
+            finding = finding.with_evidence(format!("state transfer into {name}"), progress);
         }
     }
+
     Some(
         finding
-            .kubectl(&format!("logs {first} --tail=50"))
-            .about(names),
+            .suggest_kubectl(&format!("logs {first} --tail=50"))
+            .with_pods(names),
     )
 }
 
-/// How a joiner without SQL joins, by its directory.
-fn transfer(scene: &Scene, disk: &Disk) -> String {
-    if shows_transfer(disk) {
+/// Describes, from its data directory, how a joiner that accepts no SQL yet is joining.
+fn describe_join_method(context: &VerdictContext, disk: &Disk) -> String {
+    if shows_state_transfer(disk) {
         let marks = if disk.transfer_markers.is_empty() {
             "grastate.dat".to_owned()
         } else {
@@ -315,59 +347,68 @@ fn transfer(scene: &Scene, disk: &Disk) -> String {
         };
         return format!("full state transfer (SST) in progress: {marks}");
     }
+
     let StateFile::Parsed(state) = &disk.grastate else {
         return "no position in grastate.dat: full state transfer (SST)".to_owned();
     };
-    let position = Position {
+    let position = GaleraPosition {
         uuid: state.uuid,
         seqno: state.seqno,
         gtid: None,
     };
-    let reachable = up(scene)
+
+    let ist_possible_per_donor = responding_members(context)
         .filter(|(_, galera)| galera.status.is_synced())
-        .filter_map(|(_, galera)| ist_possible(&position, &galera.status));
-    match reachable.max() {
-        Some(true) => format!("position {}: IST is possible", seqno(state.seqno)),
+        .filter_map(|(_, galera)| is_ist_possible(&position, &galera.status));
+    match ist_possible_per_donor.max() {
+        Some(true) => format!("position {}: IST is possible", format_seqno(state.seqno)),
         Some(false) => {
             format!(
                 "position {}: full state transfer (SST), unless the start script recovers a better one",
-                seqno(state.seqno)
+                format_seqno(state.seqno)
             )
         }
         None => format!(
             "position {}; no donor reports how far back it can send write sets",
-            seqno(state.seqno)
+            format_seqno(state.seqno)
         ),
     }
 }
 
-/// Donor/Desynced members: for a joiner, or on their own.
-fn donors(scene: &Scene, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
-    let donors: Vec<Ordinal> = up(scene)
+/// The finding for Donor/Desynced members, which either serve a joiner or were desynced for another
+/// reason.
+fn check_donors(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
+    let donors: Vec<Ordinal> = responding_members(context)
         .filter(|(_, galera)| {
             galera.status.is_primary() && galera.status.local_state == LocalState::DonorDesynced
         })
         .map(|(ordinal, _)| ordinal)
         .collect();
-    let names = scene.names(donors.iter().copied());
+    let names = context.pod_names(donors.iter().copied());
     let first = names.first()?;
+
     // A pod that could not be queried, or a member outside of this StatefulSet, may be the joiner.
-    let strangers = || {
-        scene
+    let has_outside_member = || {
+        context
             .groups
-            .primaries()
-            .flat_map(|component| &component.others)
-            .any(|other| other.who == OtherMemberKind::Stranger)
+            .primary_components()
+            .flat_map(|component| &component.other_members)
+            .any(|other| other.kind == OtherMemberKind::External)
     };
-    let by_hand = up(scene).any(|(ordinal, galera)| donors.contains(&ordinal) && galera.desync);
-    let for_joiner = !by_hand && (!joiners.is_empty() || !unseen(scene).is_empty() || strangers());
-    let finding = if for_joiner {
+    let is_manual_desync = responding_members(context)
+        .any(|(ordinal, galera)| donors.contains(&ordinal) && galera.desync);
+    let serves_joiner = !is_manual_desync
+        && (!joiners.is_empty()
+            || !unresponsive_members(context).is_empty()
+            || has_outside_member());
+
+    let finding = if serves_joiner {
         Finding::new(
             &rule::DONOR,
             format!(
                 "{} {} data to a joining member",
-                list(&names),
-                verb(&names, "sends", "send")
+                join_with_and(&names),
+                singular_or_plural(&names, "sends", "send")
             ),
         )
     } else {
@@ -375,13 +416,14 @@ fn donors(scene: &Scene, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
             &rule::DESYNCED,
             format!(
                 "{} {} desynced, and no member is joining",
-                list(&names),
-                verb(&names, "is", "are")
+                join_with_and(&names),
+                singular_or_plural(&names, "is", "are")
             ),
         )
     };
-    let finding = say(
-        scene,
+
+    let finding = with_member_evidence(
+        context,
         finding,
         "state, wsrep_desync, wsrep_desync_count",
         |ordinal, galera| {
@@ -393,134 +435,157 @@ fn donors(scene: &Scene, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
                 format!(
                     "{}, {}, {count}",
                     galera.status.state_comment,
-                    on(galera.desync)
+                    on_off(galera.desync)
                 )
             })
         },
     );
     Some(
         finding
-            .kubectl(&format!("logs {first} --tail=50"))
-            .about(names),
+            .suggest_kubectl(&format!("logs {first} --tail=50"))
+            .with_pods(names),
     )
 }
 
-/// A server without SQL that waits for all members of its saved view.
-fn limbo(scene: &Scene, ordinal: Ordinal) -> Option<Finding> {
-    let disk = scene.files(ordinal)?;
+/// The finding for a server that accepts no SQL because it waits for all members of its saved view.
+fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Option<Finding> {
+    let disk = context.files(ordinal)?;
     let StateFile::Parsed(saved) = &disk.gvwstate else {
         return None;
     };
-    let ServerProcess::Running { listening, .. } = &disk.process else {
+    let ServerProcess::Running {
+        listening_ports, ..
+    } = &disk.process
+    else {
         return None;
     };
-    if has_primary(scene) || !listening.contains(&GROUP_PORT) || listening.contains(&3306) {
+    if has_primary_component(context)
+        || !listening_ports.contains(&GROUP_PORT)
+        || listening_ports.contains(&3306)
+    {
         return None;
     }
+
     let awaited: Vec<String> = saved
         .members
         .keys()
-        .filter(|uuid| !same_server(**uuid, saved.my_uuid))
-        .filter_map(|uuid| awaited(scene, *uuid))
+        .filter(|uuid| !is_same_server(**uuid, saved.my_uuid))
+        .filter_map(|uuid| missing_member_name(context, *uuid))
         .collect();
-    let young = kubernetes::age(scene, ordinal).is_some_and(|age| age < REFORM);
-    if young && awaited.is_empty() {
+    let has_just_started =
+        kubernetes::container_age_secs(context, ordinal).is_some_and(|age| age < REJOIN_GRACE_SECS);
+    if has_just_started && awaited.is_empty() {
         return None;
     }
-    let name = scene.pod_name(ordinal);
+
+    let name = context.pod_name(ordinal);
     let whom = if awaited.is_empty() {
         "the other members".to_owned()
     } else {
-        list(&awaited)
+        join_with_and(&awaited)
     };
     let finding = Finding::new(
-        &rule::LIMBO,
+        &rule::WAITS_FOR_MEMBERS,
         format!("{name} waits for {whom} and accepts no statements"),
     )
-    .seen(format!("server process of {name}"), process(disk))
-    .seen(
+    .with_evidence(format!("server process of {name}"), describe_process(disk))
+    .with_evidence(
         format!("members in gvwstate.dat of {name}"),
         saved.members.len(),
     );
     Some(
         finding
-            .kubectl(&format!("logs {name} --tail=50"))
-            .about([name]),
+            .suggest_kubectl(&format!("logs {name} --tail=50"))
+            .with_pods([name]),
     )
 }
 
-/// The name of a saved member that is missing; `None` if its server waits as well, or responds.
-fn awaited(scene: &Scene, uuid: uuid::Uuid) -> Option<String> {
-    let waits = |disk: &Disk| {
-        disk.process != ServerProcess::None
+/// The name of a member of the saved view that is missing. `None` if its server is waiting too, or
+/// responds.
+fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<String> {
+    let is_waiting = |disk: &Disk| {
+        disk.process != ServerProcess::NotRunning
             && disk
                 .gvwstate
                 .parsed()
-                .is_some_and(|saved| same_server(saved.my_uuid, uuid))
+                .is_some_and(|saved| is_same_server(saved.my_uuid, uuid))
     };
-    let present = scene
-        .seen
+    let is_present = context
+        .snapshot
         .members
         .values()
-        .any(|member| member.files.known().is_ok_and(waits));
-    if present
-        || up(scene).any(|(_, galera)| {
+        .any(|member| member.files.known().is_ok_and(is_waiting));
+    if is_present
+        || responding_members(context).any(|(_, galera)| {
             galera
                 .status
                 .gcomm_uuid
-                .is_some_and(|id| same_server(id, uuid))
+                .is_some_and(|id| is_same_server(id, uuid))
         })
     {
         return None;
     }
-    let row = up(scene)
+
+    let row = responding_members(context)
         .flat_map(|(_, galera)| &galera.view)
-        .find(|row| same_server(row.uuid, uuid));
-    let absent: Vec<Ordinal> = scene
-        .wanted()
+        .find(|row| is_same_server(row.uuid, uuid));
+    let absent: Vec<Ordinal> = context
+        .desired_ordinals()
         .filter(|ordinal| {
             matches!(
-                scene.standing(*ordinal),
-                Standing::Down | Standing::Hung | Standing::Unseen(_)
+                context.availability(*ordinal),
+                ServerAvailability::Down
+                    | ServerAvailability::Hung
+                    | ServerAvailability::Unknown(_)
             )
         })
         .collect();
+
     Some(match (row, absent.as_slice()) {
         (Some(row), _) => row.name.clone(),
-        (None, [only]) => scene.pod_name(*only),
+        (None, [only]) => context.pod_name(*only),
         (None, _) => format!("member {uuid}"),
     })
 }
 
-/// A server that cannot start by itself: no saved view, no primary component to join, and it has failed before.
-fn needs_recovery(scene: &Scene, ordinal: Ordinal) -> Option<Finding> {
-    let disk = scene.files(ordinal)?;
-    let container = scene.database(ordinal)?;
-    let failed = container
-        .last_end
+/// The finding for a server that cannot start by itself: it has no saved view, no primary component
+/// to join, and has failed before.
+fn check_needs_recovery(context: &VerdictContext, ordinal: Ordinal) -> Option<Finding> {
+    let disk = context.files(ordinal)?;
+    let container = context.database_container(ordinal)?;
+    let has_failed = container
+        .last_termination
         .as_ref()
         .is_some_and(|end| end.exit_code != 0);
-    let is_hopeless = !has_primary(scene) && unseen(scene).is_empty() && is_stuck(scene);
-    if !is_hopeless || disk.gvwstate != StateFile::Absent || !failed || container.restarts == 0 {
+    let is_hopeless = !has_primary_component(context)
+        && unresponsive_members(context).is_empty()
+        && is_past_first_start(context);
+    if !is_hopeless
+        || disk.gvwstate != StateFile::Absent
+        || !has_failed
+        || container.restart_count == 0
+    {
         return None;
     }
-    let name = scene.pod_name(ordinal);
+
+    let name = context.pod_name(ordinal);
     let position = match &disk.grastate {
-        StateFile::Parsed(state) => format!("{}:{}", state.uuid, seqno(state.seqno)),
+        StateFile::Parsed(state) => format!("{}:{}", state.uuid, format_seqno(state.seqno)),
         StateFile::Absent => "no file".to_owned(),
         StateFile::Empty => "0 bytes".to_owned(),
         StateFile::Malformed { problem, .. } => problem.clone(),
     };
+
     let summary = format!(
         "{name} finds no primary component to join ({} restarts)",
-        container.restarts
+        container.restart_count
     );
     let finding = Finding::new(&rule::NEEDS_RECOVERY, summary)
-        .seen(format!("gvwstate.dat of {name}"), "absent")
-        .seen(format!("grastate.dat of {name}"), position);
+        .with_evidence(format!("gvwstate.dat of {name}"), "absent")
+        .with_evidence(format!("grastate.dat of {name}"), position);
     Some(
         finding
-            .kubectl(&format!("logs {name} --previous --tail=50"))
-            .about([name]),
+            .suggest_kubectl(&format!("logs {name} --previous --tail=50"))
+            .with_pods([name]),
     )
 }

@@ -1,11 +1,11 @@
-//! Galera: which member is in which component, by sets of members.
+//! Galera findings about components: which member is in which one, judged by sets of members.
 
 mod files;
 mod load;
 mod members;
 mod transfer;
 
-pub(super) use load::mixed_versions;
+pub(super) use load::check_mixed_versions;
 
 use std::collections::BTreeSet;
 
@@ -13,48 +13,51 @@ use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
 use crate::model::galera::{Component, OtherMemberKind};
 use crate::model::names::Ordinal;
-use crate::model::server::{Galera, Server};
+use crate::model::server::{GaleraState, Server};
 use crate::model::wsrep::{ClusterStatus, LocalState, WsrepStatus};
 
-use crate::decide::exit::Standing;
-use crate::decide::verdict::scene::{Scene, list, verb};
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    if !scene.is_galera() {
+pub(super) fn galera_findings(context: &VerdictContext) -> Vec<Finding> {
+    if !context.is_galera() {
         return Vec::new();
     }
-    let mut found = sets(scene);
-    found.extend(no_primary(scene));
-    found.extend(not_in_view(scene));
-    found.extend(outsiders(scene));
-    found.extend(votes(scene));
-    let files = files::findings(scene);
-    found.extend(members::findings(scene, &files));
-    found.extend(transfer::findings(scene));
-    found.extend(files);
-    found.extend(load::findings(scene));
-    found
+
+    let mut findings = component_findings(context);
+    findings.extend(check_no_primary(context));
+    findings.extend(check_not_in_view(context));
+    findings.extend(outside_member_findings(context));
+    findings.extend(check_quorum_margin(context));
+    let file_findings = files::state_file_findings(context);
+    findings.extend(members::member_findings(context, &file_findings));
+    findings.extend(transfer::transfer_findings(context));
+    findings.extend(file_findings);
+    findings.extend(load::load_findings(context));
+    findings
 }
 
-/// How many members are in order, when there is one primary component.
-pub(super) fn shape(scene: &Scene) -> Option<String> {
-    let [_] = primaries(scene).as_slice() else {
+/// A phrase that says how many members are Synced, if there is exactly one primary component.
+pub(super) fn galera_summary(context: &VerdictContext) -> Option<String> {
+    let [_] = primary_components(context).as_slice() else {
         return None;
     };
-    let wanted: BTreeSet<Ordinal> = scene.wanted().collect();
-    let synced = up(scene)
+
+    let wanted: BTreeSet<Ordinal> = context.desired_ordinals().collect();
+    let synced_count = responding_members(context)
         .filter(|(ordinal, galera)| wanted.contains(ordinal) && galera.status.is_synced())
         .count();
     Some(format!(
-        "{synced} of {} members Synced in one primary component",
+        "{synced_count} of {} members Synced in one primary component",
         wanted.len()
     ))
 }
 
-/// Whether clients can use this member.
-pub(super) fn serves(status: &WsrepStatus) -> Option<bool> {
+/// Whether clients can use a member with this status. `None` while it is Primary but neither Synced
+/// nor inconsistent.
+pub(super) fn member_serves_clients(status: &WsrepStatus) -> Option<bool> {
     match (&status.cluster_status, &status.local_state) {
-        (ClusterStatus::Primary, LocalState::Synced) => Some(status.serves()),
+        (ClusterStatus::Primary, LocalState::Synced) => Some(status.is_serving()),
         (ClusterStatus::Primary, LocalState::Inconsistent) => Some(false),
         (ClusterStatus::Primary, _) => None,
         _ => Some(false),
@@ -62,24 +65,29 @@ pub(super) fn serves(status: &WsrepStatus) -> Option<bool> {
 }
 
 /// The Galera state of every server that responded and has one.
-fn up<'a>(scene: &Scene<'a>) -> impl Iterator<Item = (Ordinal, &'a Galera)> + use<'a> {
-    scene
-        .up()
+fn responding_members<'a>(
+    context: &VerdictContext<'a>,
+) -> impl Iterator<Item = (Ordinal, &'a GaleraState)> + use<'a> {
+    context
+        .responding_servers()
         .filter_map(|(ordinal, server): (_, &Server)| Some((ordinal, server.galera.as_ref()?)))
 }
 
-fn primaries<'a>(scene: &'a Scene) -> Vec<&'a Component> {
-    scene.groups.primaries().collect()
+fn primary_components<'a>(context: &'a VerdictContext) -> Vec<&'a Component> {
+    context.groups.primary_components().collect()
 }
 
 /// The pods in the view of a component, with those that do not respond.
-fn inside(component: &Component) -> BTreeSet<Ordinal> {
-    let unresponsive = component.others.iter().filter_map(|other| match other.who {
-        OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
-        OtherMemberKind::Arbitrator | OtherMemberKind::Elsewhere(_) | OtherMemberKind::Stranger => {
-            None
-        }
-    });
+fn ordinals_in_view(component: &Component) -> BTreeSet<Ordinal> {
+    let unresponsive = component
+        .other_members
+        .iter()
+        .filter_map(|other| match other.kind {
+            OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
+            OtherMemberKind::Arbitrator
+            | OtherMemberKind::InOtherView(_)
+            | OtherMemberKind::External => None,
+        });
     component
         .ordinals
         .iter()
@@ -88,36 +96,45 @@ fn inside(component: &Component) -> BTreeSet<Ordinal> {
         .collect()
 }
 
-pub(super) fn has_primary(scene: &Scene) -> bool {
-    up(scene).any(|(_, galera)| galera.status.is_primary())
+pub(super) fn has_primary_component(context: &VerdictContext) -> bool {
+    responding_members(context).any(|(_, galera)| galera.status.is_primary())
 }
 
 /// Pods whose servers may run although they do not respond.
-fn unseen(scene: &Scene) -> Vec<Ordinal> {
-    let hidden = |ordinal: &Ordinal| {
-        matches!(scene.standing(*ordinal), Standing::Unseen(_))
-            || (scene.standing(*ordinal) == Standing::Hung)
+fn unresponsive_members(context: &VerdictContext) -> Vec<Ordinal> {
+    let may_be_running = |ordinal: &Ordinal| {
+        matches!(
+            context.availability(*ordinal),
+            ServerAvailability::Unknown(_)
+        ) || (context.availability(*ordinal) == ServerAvailability::Hung)
     };
-    scene.seen.members.keys().copied().filter(hidden).collect()
+    context
+        .snapshot
+        .members
+        .keys()
+        .copied()
+        .filter(may_be_running)
+        .collect()
 }
 
-/// Adds one value of each member as evidence.
-fn say<'a>(
-    scene: &Scene<'a>,
+/// Adds evidence for each responding member for which `value_of` returns a value.
+fn with_member_evidence<'a>(
+    context: &VerdictContext<'a>,
     mut finding: Finding,
-    what: &str,
-    of: impl Fn(Ordinal, &'a Galera) -> Option<String>,
+    source: &str,
+    value_of: impl Fn(Ordinal, &'a GaleraState) -> Option<String>,
 ) -> Finding {
-    for (ordinal, galera) in up(scene) {
-        if let Some(value) = of(ordinal, galera) {
-            finding = finding.seen(format!("{what} on {}", scene.pod_name(ordinal)), value);
+    for (ordinal, galera) in responding_members(context) {
+        if let Some(value) = value_of(ordinal, galera) {
+            finding =
+                finding.with_evidence(format!("{source} on {}", context.pod_name(ordinal)), value);
         }
     }
     finding
 }
 
 /// The names in a member's own view of the cluster.
-fn view(galera: &Galera) -> String {
+fn format_view(galera: &GaleraState) -> String {
     galera
         .view
         .iter()
@@ -126,24 +143,25 @@ fn view(galera: &Galera) -> String {
         .join(", ")
 }
 
-/// Split brain, two clusters, renegotiation, zero UUID: how the primary components relate to each other.
-fn sets(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let zero: Vec<Ordinal> = up(scene)
+/// Findings about how the primary components relate to each other: split brain, two clusters,
+/// renegotiation, zero UUID.
+fn component_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let zero_uuid_members: Vec<Ordinal> = responding_members(context)
         .filter(|(_, galera)| {
             galera.status.is_primary() && galera.status.cluster_state_uuid.is_nil()
         })
         .map(|(ordinal, _)| ordinal)
         .collect();
-    if !zero.is_empty() {
-        let names = scene.names(zero.iter().copied());
+    if !zero_uuid_members.is_empty() {
+        let names = context.pod_names(zero_uuid_members.iter().copied());
         let summary = format!(
             "the cluster of {} has a zero UUID: the data of its members was never compared",
-            list(&names)
+            join_with_and(&names)
         );
         let finding = Finding::new(&rule::ZERO_UUID, summary);
-        let finding = say(
-            scene,
+        let finding = with_member_evidence(
+            context,
             finding,
             "wsrep_cluster_state_uuid, wsrep_last_committed",
             |ordinal, galera| {
@@ -151,45 +169,53 @@ fn sets(scene: &Scene) -> Vec<Finding> {
                     .status
                     .last_committed
                     .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-                zero.contains(&ordinal)
+                zero_uuid_members
+                    .contains(&ordinal)
                     .then(|| format!("{}, {position}", galera.status.cluster_state_uuid))
             },
         );
-        found.push(finding.about(names));
+        findings.push(finding.with_pods(names));
     }
 
-    let moving = |galera: &Galera| {
+    let is_negotiating = |galera: &GaleraState| {
         galera
             .status
             .evs_state
             .as_deref()
             .is_some_and(|state| state != "OPERATIONAL")
     };
-    let settled = !up(scene).any(|(_, galera)| moving(galera));
-    let split = scene.groups.split_brain();
-    if !split.is_empty() && settled {
-        found.push(split_brain(scene, &split));
-    } else if !split.is_empty() || !settled || scene.groups.unsettled() || conf_ids_differ(scene) {
+    let is_settled = !responding_members(context).any(|(_, galera)| is_negotiating(galera));
+    let split = context.groups.split_brain_components();
+    if !split.is_empty() && is_settled {
+        findings.push(split_brain_finding(context, &split));
+    } else if !split.is_empty()
+        || !is_settled
+        || context.groups.is_membership_changing()
+        || conf_ids_differ(context)
+    {
         let finding = Finding::new(
             &rule::RENEGOTIATING,
             "membership is being renegotiated: check again in ten seconds",
         );
-        let finding = say(scene, finding, "wsrep_evs_state, view", |_, galera| {
-            Some(format!(
-                "{}; {}",
-                galera.status.evs_state.as_deref().unwrap_or("none"),
-                view(galera)
-            ))
-        });
-        found.push(finding.plugin(&scene.status_command()));
+        let finding =
+            with_member_evidence(context, finding, "wsrep_evs_state, view", |_, galera| {
+                Some(format!(
+                    "{}; {}",
+                    galera.status.evs_state.as_deref().unwrap_or("none"),
+                    format_view(galera)
+                ))
+            });
+        findings.push(finding.suggest_plugin(&context.status_command()));
     }
-    found
+
+    findings
 }
 
-/// Whether members of one component have different `wsrep_cluster_conf_id`s: one of them does not know the newest view yet.
-fn conf_ids_differ(scene: &Scene) -> bool {
-    scene.groups.primaries().any(|component| {
-        let ids: BTreeSet<Option<u64>> = up(scene)
+/// Whether members of one component have different `wsrep_cluster_conf_id`s: one of them does not
+/// know the newest view yet.
+fn conf_ids_differ(context: &VerdictContext) -> bool {
+    context.groups.primary_components().any(|component| {
+        let ids: BTreeSet<Option<u64>> = responding_members(context)
             .filter(|(ordinal, galera)| {
                 component.ordinals.contains(ordinal) && galera.status.is_primary()
             })
@@ -199,8 +225,8 @@ fn conf_ids_differ(scene: &Scene) -> bool {
     })
 }
 
-fn split_brain(scene: &Scene, primaries: &[&Component]) -> Finding {
-    let histories: BTreeSet<_> = primaries
+fn split_brain_finding(context: &VerdictContext, primaries: &[&Component]) -> Finding {
+    let state_uuids: BTreeSet<_> = primaries
         .iter()
         .map(|component| component.state_uuid)
         .collect();
@@ -209,58 +235,70 @@ fn split_brain(scene: &Scene, primaries: &[&Component]) -> Finding {
         .map(|component| {
             format!(
                 "[{}]",
-                list(&scene.names(component.ordinals.iter().copied()))
+                join_with_and(&context.pod_names(component.ordinals.iter().copied()))
             )
         })
         .collect();
-    let (rule, what) = if histories.len() > 1 {
+
+    let (rule, problem) = if state_uuids.len() > 1 {
         (&rule::TWO_CLUSTERS, "two clusters with different histories")
     } else {
         (&rule::SPLIT_BRAIN, "split brain")
     };
+
     let finding = Finding::new(
         rule,
-        format!("{what}: {} are separate primary components", list(&groups)),
+        format!(
+            "{problem}: {} are separate primary components",
+            join_with_and(&groups)
+        ),
     );
-    let finding = say(scene, finding, "state UUID, view", |_, galera| {
-        galera
-            .status
-            .is_primary()
-            .then(|| format!("{}; {}", galera.status.cluster_state_uuid, view(galera)))
+    let finding = with_member_evidence(context, finding, "state UUID, view", |_, galera| {
+        galera.status.is_primary().then(|| {
+            format!(
+                "{}; {}",
+                galera.status.cluster_state_uuid,
+                format_view(galera)
+            )
+        })
     });
-    let all: BTreeSet<Ordinal> = primaries
+    let members: BTreeSet<Ordinal> = primaries
         .iter()
         .flat_map(|component| component.ordinals.iter().copied())
         .collect();
-    finding.about(scene.names(all))
+    finding.with_pods(context.pod_names(members))
 }
 
-/// No member that responds is Primary.
-fn no_primary(scene: &Scene) -> Option<Finding> {
-    let answering: Vec<Ordinal> = up(scene).map(|(ordinal, _)| ordinal).collect();
-    if answering.is_empty() || has_primary(scene) {
+/// The finding that no responding member is Primary.
+fn check_no_primary(context: &VerdictContext) -> Option<Finding> {
+    let responding: Vec<Ordinal> = responding_members(context)
+        .map(|(ordinal, _)| ordinal)
+        .collect();
+    if responding.is_empty() || has_primary_component(context) {
         return None;
     }
-    let names = scene.names(answering);
-    let hidden = scene.names(unseen(scene));
-    let (rule, summary) = if hidden.is_empty() {
+
+    let names = context.pod_names(responding);
+    let unresponsive = context.pod_names(unresponsive_members(context));
+    let (rule, summary) = if unresponsive.is_empty() {
         (
             &rule::NO_PRIMARY,
             format!(
                 "no primary component: {} {} no statements",
-                list(&names),
-                verb(&names, "accepts", "accept")
+                join_with_and(&names),
+                singular_or_plural(&names, "accepts", "accept")
             ),
         )
     } else {
         let summary = format!(
             "no member that responds is Primary; {} could not be queried, and may be Primary",
-            list(&hidden)
+            join_with_and(&unresponsive)
         );
-        (&rule::NO_PRIMARY_SEEN, summary)
+        (&rule::PRIMARY_UNCERTAIN, summary)
     };
-    let finding = say(
-        scene,
+
+    let finding = with_member_evidence(
+        context,
         Finding::new(rule, summary),
         "wsrep_cluster_status, live members",
         |_, galera| {
@@ -272,7 +310,7 @@ fn no_primary(scene: &Scene) -> Option<Finding> {
                 .collect();
             Some(format!(
                 "{}; {}",
-                status_name(&galera.status),
+                cluster_status_name(&galera.status),
                 if live.is_empty() {
                     "none".to_owned()
                 } else {
@@ -281,10 +319,10 @@ fn no_primary(scene: &Scene) -> Option<Finding> {
             ))
         },
     );
-    Some(finding.about(names))
+    Some(finding.with_pods(names))
 }
 
-fn status_name(status: &WsrepStatus) -> &str {
+fn cluster_status_name(status: &WsrepStatus) -> &str {
     match &status.cluster_status {
         ClusterStatus::Primary => "Primary",
         ClusterStatus::NonPrimary => "non-Primary",
@@ -293,48 +331,51 @@ fn status_name(status: &WsrepStatus) -> &str {
     }
 }
 
-/// Pods that could not be queried, and that the only primary component does not list.
-fn not_in_view(scene: &Scene) -> Option<Finding> {
-    let [component] = primaries(scene)[..] else {
+/// The finding for pods that could not be queried, and that the only primary component does not
+/// list.
+fn check_not_in_view(context: &VerdictContext) -> Option<Finding> {
+    let [component] = primary_components(context)[..] else {
         return None;
     };
-    let inside = inside(component);
-    let lost: Vec<Ordinal> = unseen(scene)
+
+    let in_view = ordinals_in_view(component);
+    let lost: Vec<Ordinal> = unresponsive_members(context)
         .into_iter()
-        .filter(|ordinal| !inside.contains(ordinal) && !scene.on_bad_node(*ordinal))
+        .filter(|ordinal| !in_view.contains(ordinal) && !context.is_on_failed_node(*ordinal))
         .collect();
     if lost.is_empty() {
         return None;
     }
-    let names = scene.names(lost);
+
+    let names = context.pod_names(lost);
     let finding = Finding::new(
         &rule::NOT_IN_VIEW,
         format!(
             "the cluster runs without {}, which could not be queried",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    let finding = say(scene, finding, "wsrep_cluster_members", |_, galera| {
-        galera.status.is_primary().then(|| view(galera))
+    let finding = with_member_evidence(context, finding, "wsrep_cluster_members", |_, galera| {
+        galera.status.is_primary().then(|| format_view(galera))
     });
     Some(
         finding
-            .kubectl(&format!("logs {} --tail=50", names[0]))
-            .about(names),
+            .suggest_kubectl(&format!("logs {} --tail=50", names[0]))
+            .with_pods(names),
     )
 }
 
-/// Members of a primary component that are not pods of this StatefulSet.
-fn outsiders(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for component in scene.groups.primaries() {
-        let who = |who: OtherMemberKind| {
+/// Findings for members of a primary component that are not pods of this StatefulSet.
+fn outside_member_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for component in context.groups.primary_components() {
+        let others_of_kind = |kind: OtherMemberKind| {
             component
-                .others
+                .other_members
                 .iter()
-                .filter(move |other| other.who == who)
+                .filter(move |other| other.kind == kind)
         };
-        let empty_addresses = up(scene)
+        let empty_addresses = responding_members(context)
             .filter(|(ordinal, _)| component.ordinals.contains(ordinal))
             .map(|(_, galera)| {
                 galera
@@ -345,76 +386,90 @@ fn outsiders(scene: &Scene) -> Vec<Finding> {
                     .count()
             })
             .max();
-        let arbitrators = who(OtherMemberKind::Arbitrator)
+        let arbitrators = others_of_kind(OtherMemberKind::Arbitrator)
             .count()
             .max(empty_addresses.unwrap_or(0));
-        let views = |finding| {
-            say(
-                scene,
+        let with_views = |finding| {
+            with_member_evidence(
+                context,
                 finding,
                 "wsrep_cluster_members",
-                |ordinal, galera| component.ordinals.contains(&ordinal).then(|| view(galera)),
+                |ordinal, galera| {
+                    component
+                        .ordinals
+                        .contains(&ordinal)
+                        .then(|| format_view(galera))
+                },
             )
         };
+
         if arbitrators > 0 {
             let finding = Finding::new(
                 &rule::ARBITRATOR,
                 format!("{arbitrators} of the votes come from arbitrators without data"),
             );
-            found.push(say(
-                scene,
+            findings.push(with_member_evidence(
+                context,
                 finding,
                 "wsrep_incoming_addresses",
                 |_, galera| Some(galera.status.incoming_addresses.join(",")),
             ));
         }
-        let strangers: Vec<String> = who(OtherMemberKind::Stranger)
+
+        let strangers: Vec<String> = others_of_kind(OtherMemberKind::External)
             .map(|member| format!("{} ({})", member.name, member.address))
             .collect();
         if !strangers.is_empty() {
             let summary = format!(
                 "the cluster has members outside of this StatefulSet: {}",
-                list(&strangers)
+                join_with_and(&strangers)
             );
-            found.push(views(Finding::new(&rule::OUTSIDER, summary)));
+            findings.push(with_views(Finding::new(&rule::OUTSIDE_MEMBER, summary)));
         }
     }
-    found
+    findings
 }
 
-/// What the loss of one more member would do.
-fn votes(scene: &Scene) -> Option<Finding> {
-    let [component] = primaries(scene)[..] else {
+/// The finding that the loss of one more member would end the quorum, or that the number of votes
+/// is even.
+fn check_quorum_margin(context: &VerdictContext) -> Option<Finding> {
+    let [component] = primary_components(context)[..] else {
         return None;
     };
-    let quorum = component.quorum(scene.seen)?;
-    let inside = inside(component);
-    let wanted: Vec<Ordinal> = scene.wanted().collect();
-    let away: Vec<Ordinal> = wanted
+
+    let quorum = component.quorum(context.snapshot)?;
+    let in_view = ordinals_in_view(component);
+    let wanted: Vec<Ordinal> = context.desired_ordinals().collect();
+    let absent: Vec<Ordinal> = wanted
         .iter()
         .copied()
-        .filter(|ordinal| !inside.contains(ordinal))
+        .filter(|ordinal| !in_view.contains(ordinal))
         .collect();
-    let (rule, summary) = if quorum.spare() == 0 && !away.is_empty() {
-        let left = wanted.len() - away.len();
+
+    let (rule, summary) = if quorum.tolerated_failures() == 0 && !absent.is_empty() {
+        let remaining = wanted.len() - absent.len();
         let summary = format!(
-            "one more loss stops all writes: {left} of {} members are left in the primary component",
+            "one more loss stops all writes: {remaining} of {} members are left in the primary component",
             wanted.len()
         );
-        (&rule::MARGIN_GONE, summary)
-    } else if away.is_empty() && quorum.total().is_multiple_of(2) {
+        (&rule::NO_QUORUM_MARGIN, summary)
+    } else if absent.is_empty() && quorum.total_weight().is_multiple_of(2) {
         (
             &rule::EVEN_SIZE,
             format!(
                 "the cluster has an even number of votes ({})",
-                quorum.total()
+                quorum.total_weight()
             ),
         )
     } else {
         return None;
     };
+
     let finding = Finding::new(rule, summary)
-        .seen("wsrep_cluster_weight", quorum.total())
-        .seen("members that may fail at the same time", quorum.spare());
-    Some(finding.about(scene.names(away)))
+        .with_evidence("wsrep_cluster_weight", quorum.total_weight())
+        .with_evidence(
+            "members that may fail at the same time",
+            quorum.tolerated_failures(),
+        );
+    Some(finding.with_pods(context.pod_names(absent)))
 }

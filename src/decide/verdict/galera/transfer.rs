@@ -2,127 +2,138 @@
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::decide::verdict::kubernetes::{self, events, span};
-use crate::decide::verdict::scene::Scene;
+use crate::decide::verdict::context::VerdictContext;
+use crate::decide::verdict::kubernetes::{self, events, format_seconds};
 use crate::model::kubernetes::Probe;
 use crate::model::names::Ordinal;
-use crate::model::transfer::{Bytes, Transfer};
+use crate::model::transfer::{ByteSize, StateTransfer};
 
 /// A probe that ends the joiner's container if it keeps failing.
-struct Deadline<'a> {
+struct ProbeDeadline<'a> {
     /// `startup` or `liveness`.
-    which: &'static str,
+    probe_kind: &'static str,
     probe: &'a Probe,
-    /// Seconds since the container started, and until its end.
-    age: u64,
-    left: u64,
+    /// Seconds since the container started.
+    age_secs: u64,
+    /// Seconds until the probe ends the container.
+    remaining_secs: u64,
 }
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    Transfer::all(scene.seen, &scene.groups)
+pub(super) fn transfer_findings(context: &VerdictContext) -> Vec<Finding> {
+    StateTransfer::find_all(context.snapshot, &context.groups)
         .iter()
-        .filter_map(|transfer| doomed(scene, transfer))
+        .filter_map(|transfer| check_probe_deadline(context, transfer))
         .collect()
 }
 
 /// The progress of the transfer to this member, if it is known.
-pub(super) fn progress(scene: &Scene, joiner: Ordinal) -> Option<String> {
-    let transfers = Transfer::all(scene.seen, &scene.groups);
+pub(super) fn transfer_progress(context: &VerdictContext, joiner: Ordinal) -> Option<String> {
+    let transfers = StateTransfer::find_all(context.snapshot, &context.groups);
     transfers
         .iter()
-        .find(|transfer| transfer.joiner == Some(joiner) && transfer.received.known().is_ok())
-        .map(words)
+        .find(|transfer| transfer.joiner == Some(joiner) && transfer.received_bytes.known().is_ok())
+        .map(describe_transfer)
 }
 
-/// `45 MiB of about 1.9 GiB in 20 s, 2.2 MiB/s, at least 14 min left`.
-fn words(transfer: &Transfer) -> String {
-    let of = transfer
-        .total
+/// Describes the progress of a transfer, such as `45 MiB of about 1.9 GiB in 20 s, 2.2 MiB/s, at
+/// least 14 min left`.
+fn describe_transfer(transfer: &StateTransfer) -> String {
+    let total_text = transfer
+        .total_bytes
         .known()
-        .map(|total| format!(" of about {}", Bytes(*total)))
+        .map(|total| format!(" of about {}", ByteSize(*total)))
         .unwrap_or_default();
-    let received = transfer
-        .received
-        .known()
-        .map_or_else(|_| "?".to_owned(), |received| Bytes(*received).to_string());
+    let received = transfer.received_bytes.known().map_or_else(
+        |_| "?".to_owned(),
+        |received| ByteSize(*received).to_string(),
+    );
     let running = transfer
-        .running
-        .map(|running| format!(" in {}", span(seconds(running))))
+        .elapsed_seconds
+        .map(|running| format!(" in {}", format_seconds(to_signed_secs(running))))
         .unwrap_or_default();
     let pace = transfer
-        .pace()
-        .map(|pace| format!(", {}/s", Bytes(pace)))
+        .bytes_per_second()
+        .map(|pace| format!(", {}/s", ByteSize(pace)))
         .unwrap_or_default();
     let left = transfer
-        .left()
-        .map(|left| format!(", at least {} left", span(seconds(left))))
+        .remaining_seconds()
+        .map(|left| format!(", at least {} left", format_seconds(to_signed_secs(left))))
         .unwrap_or_default();
-    format!("{received}{of}{running}{pace}{left}")
+
+    format!("{received}{total_text}{running}{pace}{left}")
 }
 
-/// The transfer needs more time than the joiner's probe allows, even at its present speed.
-fn doomed(scene: &Scene, transfer: &Transfer) -> Option<Finding> {
+/// The finding that a transfer needs more time at its present speed than the joiner's probe allows.
+fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> Option<Finding> {
     let joiner = transfer.joiner?;
-    let deadline = deadline(scene, joiner)?;
-    let (pace, missing) = (transfer.pace()?, transfer.missing()?);
+    let deadline = probe_deadline(context, joiner)?;
+    let pace = transfer.bytes_per_second()?;
+    let missing = transfer.remaining_bytes()?;
     if missing == 0 {
         return None;
     }
-    let left = transfer.left();
-    if left.is_some_and(|left| left <= deadline.left) {
+    let left = transfer.remaining_seconds();
+    if left.is_some_and(|left| left <= deadline.remaining_secs) {
         return None;
     }
-    let (name, which, probe) = (scene.pod_name(joiner), deadline.which, deadline.probe);
-    let needs = match left {
-        Some(left) => format!("it needs at least {}", span(seconds(left))),
+
+    let name = context.pod_name(joiner);
+    let probe_kind = deadline.probe_kind;
+    let probe = deadline.probe;
+    let requirement = match left {
+        Some(left) => format!("it needs at least {}", format_seconds(to_signed_secs(left))),
         None if pace == 0 => "it receives no data".to_owned(),
         None => return None,
     };
     let summary = format!(
-        "the {which} probe of {name} will end its state transfer before it is complete: {needs}, and has {}",
-        span(seconds(deadline.left))
+        "the {probe_kind} probe of {name} will end its state transfer before it is complete: {requirement}, and has {}",
+        format_seconds(to_signed_secs(deadline.remaining_secs))
     );
+
     let mut finding =
-        Finding::new(&rule::PROBE_WILL_KILL, summary).seen(format!("state transfer into {name}"), words(transfer)).seen(
-            format!("{which} probe of {name}"),
+        Finding::new(&rule::PROBE_WILL_KILL, summary).with_evidence(format!("state transfer into {name}"), describe_transfer(transfer)).with_evidence(
+            format!("{probe_kind} probe of {name}"),
             format!(
                 "has failed since the start, {} ago; period {} s, failureThreshold {}: ends the container after {}",
-                span(seconds(deadline.age)),
-                probe.period,
-                probe.failures,
-                span(i64::from(probe.patience()))
+                format_seconds(to_signed_secs(deadline.age_secs)),
+                probe.period_seconds,
+                probe.failure_threshold,
+                format_seconds(i64::from(probe.seconds_until_kill()))
             ),
         );
+
     if let Some(left) = left {
-        // As much again: what was copied has to be applied, and copies get slower.
-        let enough = (deadline.age + left)
+        // Doubled, because what was copied has to be applied, and copies get slower.
+        let sufficient_threshold = (deadline.age_secs + left)
             .saturating_mul(2)
-            .div_ceil(u64::from(probe.period.max(1)));
-        finding = finding.seen("sufficient failureThreshold", enough);
+            .div_ceil(u64::from(probe.period_seconds.max(1)));
+        finding = finding.with_evidence("sufficient failureThreshold", sufficient_threshold);
     }
-    Some(finding.about([name]))
+    Some(finding.with_pods([name]))
 }
 
-/// The probe that is known to fail now, and has failed since the container started.
-fn deadline<'a>(scene: &Scene<'a>, joiner: Ordinal) -> Option<Deadline<'a>> {
-    let layout = &scene.seen.objects.stateful_set.layout;
-    let container = scene.database(joiner)?;
-    let age = u64::try_from(kubernetes::age(scene, joiner)?).ok()?;
-    let (which, probe) = match (&layout.startup_probe, &layout.liveness_probe) {
-        (Some(probe), _) if container.started == Some(false) => ("startup", probe),
-        (None, Some(probe)) if events::liveness_fails(scene, joiner) => ("liveness", probe),
+/// The deadline set by a probe that is known to fail now, and has failed since the container
+/// started.
+fn probe_deadline<'a>(context: &VerdictContext<'a>, joiner: Ordinal) -> Option<ProbeDeadline<'a>> {
+    let layout = &context.snapshot.objects.stateful_set.layout;
+    let container = context.database_container(joiner)?;
+    let age_secs = u64::try_from(kubernetes::container_age_secs(context, joiner)?).ok()?;
+    let (probe_kind, probe) = match (&layout.startup_probe, &layout.liveness_probe) {
+        (Some(probe), _) if container.has_started == Some(false) => ("startup", probe),
+        (None, Some(probe)) if events::is_liveness_failing(context, joiner) => ("liveness", probe),
         // It has succeeded, or nothing says that it fails.
         _ => return None,
     };
-    let left = u64::from(probe.patience()).checked_sub(age)?;
-    Some(Deadline {
-        which,
+
+    let remaining_secs = u64::from(probe.seconds_until_kill()).checked_sub(age_secs)?;
+    Some(ProbeDeadline {
+        probe_kind,
         probe,
-        age,
-        left,
+        age_secs,
+        remaining_secs,
     })
 }
 
-fn seconds(seconds: u64) -> i64 {
-    i64::try_from(seconds).unwrap_or(i64::MAX)
+fn to_signed_secs(secs: u64) -> i64 {
+    i64::try_from(secs).unwrap_or(i64::MAX)
 }

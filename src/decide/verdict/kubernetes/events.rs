@@ -2,116 +2,150 @@
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
-use crate::decide::verdict::scene::Scene;
-use crate::model::kubernetes::{Container, ContainerEnd, ContainerState, Event, Pod};
+use crate::decide::verdict::context::VerdictContext;
+use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use crate::model::names::Ordinal;
 
-use super::{before, seconds};
+use super::{format_age, seconds_since};
 
 /// Seconds after which an event is too old to count.
-const RECENT: i64 = 900;
+const MAX_EVENT_AGE_SECS: i64 = 900;
 
-/// The StatefulSet as events name it.
-pub(super) fn of_set(scene: &Scene) -> String {
-    format!("StatefulSet/{}", scene.seen.objects.stateful_set.name)
+/// The StatefulSet as events refer to it: `StatefulSet/NAME`.
+pub(super) fn stateful_set_ref(context: &VerdictContext) -> String {
+    format!("StatefulSet/{}", context.snapshot.objects.stateful_set.name)
 }
 
 /// The recent events of an object (`KIND/NAME`).
-fn recent<'a>(scene: &Scene<'a>, object: &str) -> impl Iterator<Item = &'a Event> {
-    let (taken, events) = (
-        scene.seen.taken,
-        scene.seen.objects.events.known().ok().into_iter().flatten(),
-    );
+fn recent_events<'a>(
+    context: &VerdictContext<'a>,
+    object: &str,
+) -> impl Iterator<Item = &'a Event> {
+    let taken = context.snapshot.taken_at;
+    let events = context
+        .snapshot
+        .objects
+        .events
+        .known()
+        .ok()
+        .into_iter()
+        .flatten();
     events.filter(move |event| {
-        event.object == object && event.last.is_some_and(|last| seconds(taken, last) < RECENT)
+        event.object == object
+            && event
+                .last_seen_at
+                .is_some_and(|last| seconds_since(taken, last) < MAX_EVENT_AGE_SECS)
     })
 }
 
-/// The newest of them for which `is` holds.
-fn newest<'a>(scene: &Scene<'a>, object: &str, is: impl Fn(&Event) -> bool) -> Option<&'a Event> {
-    recent(scene, object)
-        .filter(|event| is(event))
-        .max_by_key(|event| event.last)
+/// The newest recent event of an object that matches `predicate`.
+fn newest_event<'a>(
+    context: &VerdictContext<'a>,
+    object: &str,
+    predicate: impl Fn(&Event) -> bool,
+) -> Option<&'a Event> {
+    recent_events(context, object)
+        .filter(|event| predicate(event))
+        .max_by_key(|event| event.last_seen_at)
 }
 
-/// Adds the newest event with one of these reasons.
-pub(in crate::decide::verdict) fn tell(
-    scene: &Scene,
+/// Adds the newest event of an object with one of these reasons as evidence.
+pub(in crate::decide::verdict) fn with_newest_event(
+    context: &VerdictContext,
     finding: Finding,
     object: &str,
     reasons: &[&str],
 ) -> Finding {
-    match newest(scene, object, |event| {
+    match newest_event(context, object, |event| {
         reasons.contains(&event.reason.as_str())
     }) {
-        Some(event) => with(scene, finding, event),
+        Some(event) => with_event(context, finding, event),
         None => finding,
     }
 }
 
-fn with(scene: &Scene, finding: Finding, event: &Event) -> Finding {
+fn with_event(context: &VerdictContext, finding: Finding, event: &Event) -> Finding {
     let ago = event
-        .last
-        .map(|last| format!(", {} ago", before(scene.seen.taken, last)))
+        .last_seen_at
+        .map(|last| format!(", {} ago", format_age(context.snapshot.taken_at, last)))
         .unwrap_or_default();
     let times = if event.count > 1 {
         format!(" ({} times{ago})", event.count)
     } else {
         format!(" (once{ago})")
     };
-    finding.seen(
+
+    finding.with_evidence(
         format!("event {} of {}{times}", event.reason, event.object),
         event.message.trim(),
     )
 }
 
-/// The kubelet has ended the container's last run, or is ending this one, for a probe that failed.
-pub(super) fn probe_kills(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
-    let container = scene.database(ordinal)?;
-    if pod.deletion.is_some() {
+/// The finding that the kubelet has ended the container's last run, or is ending this one, because
+/// a probe failed.
+pub(super) fn check_probe_kills(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    pod: &Pod,
+) -> Option<Finding> {
+    let container = context.database_container(ordinal)?;
+    if pod.deletion_timestamp.is_some() {
         return None;
     }
-    let (which, evidence) =
-        killed(scene, pod, container).or_else(|| likely_killed(scene, pod, container))?;
-    // It succeeded in the end.
-    if which == "startup" && container.ready {
+
+    let (probe_kind, evidence) = find_kill_event(context, pod, container)
+        .or_else(|| infer_probe_kill(context, pod, container))?;
+    // The startup probe succeeded in the end.
+    if probe_kind == "startup" && container.is_ready {
         return None;
     }
+
     let summary = format!(
-        "the kubelet ends the server of {} because its {which} probe fails ({} restarts)",
-        pod.name, container.restarts
+        "the kubelet ends the server of {} because its {probe_kind} probe fails ({} restarts)",
+        pod.name, container.restart_count
     );
-    let mut finding = with(scene, Finding::new(&rule::PROBE_KILLS, summary), evidence);
-    if let Some(failure) = failure(scene, pod, which).filter(|failure| *failure != evidence) {
-        finding = with(scene, finding, failure);
+    let mut finding = with_event(context, Finding::new(&rule::PROBE_KILLS, summary), evidence);
+    if let Some(failure) =
+        newest_probe_failure(context, pod, probe_kind).filter(|failure| *failure != evidence)
+    {
+        finding = with_event(context, finding, failure);
     }
-    let layout = &scene.seen.objects.stateful_set.layout;
-    let probe = if which == "startup" {
+
+    let layout = &context.snapshot.objects.stateful_set.layout;
+    let probe = if probe_kind == "startup" {
         &layout.startup_probe
     } else {
         &layout.liveness_probe
     };
     if let Some(probe) = probe {
-        finding = finding.seen(
-            format!("{which} probe"),
-            format!("ends the container {} s after its start", probe.patience()),
+        finding = finding.with_evidence(
+            format!("{probe_kind} probe"),
+            format!(
+                "ends the container {} s after its start",
+                probe.seconds_until_kill()
+            ),
         );
     }
+
     Some(
         finding
-            .kubectl(&format!("describe pod {}", pod.name))
-            .about([&pod.name]),
+            .suggest_kubectl(&format!("describe pod {}", pod.name))
+            .with_pods([&pod.name]),
     )
 }
 
-/// The event of the kubelet: `Container mariadb failed startup probe, will be restarted`.
-fn killed<'a>(
-    scene: &Scene<'a>,
+/// The kind of probe and the kubelet's event about the kill: `Container mariadb failed startup
+/// probe, will be restarted`.
+fn find_kill_event<'a>(
+    context: &VerdictContext<'a>,
     pod: &Pod,
     container: &Container,
 ) -> Option<(&'static str, &'a Event)> {
-    let begun = container.last_end.as_ref().and_then(|end| end.started);
-    let which = |event: &Event| {
+    let last_run_start = container
+        .last_termination
+        .as_ref()
+        .and_then(|end| end.started_at);
+    let failed_probe_kind = |event: &Event| {
         let failed = event
             .message
             .strip_prefix("Container ")?
@@ -119,135 +153,168 @@ fn killed<'a>(
             .strip_prefix(" failed ")?;
         ["startup", "liveness"]
             .into_iter()
-            .find(|which| event.reason == "Killing" && failed.starts_with(which))
+            .find(|probe_kind| event.reason == "Killing" && failed.starts_with(probe_kind))
     };
-    let of_these_runs =
-        |event: &Event| begun.is_none_or(|begun| event.last.is_some_and(|last| last >= begun));
-    let event = newest(scene, &format!("Pod/{}", pod.name), |event| {
-        which(event).is_some() && of_these_runs(event)
+
+    let is_since_last_run = |event: &Event| {
+        last_run_start.is_none_or(|last_run_start| {
+            event
+                .last_seen_at
+                .is_some_and(|last| last >= last_run_start)
+        })
+    };
+    let event = newest_event(context, &format!("Pod/{}", pod.name), |event| {
+        failed_probe_kind(event).is_some() && is_since_last_run(event)
     })?;
-    Some((which(event)?, event))
+    Some((failed_probe_kind(event)?, event))
 }
 
-/// The number of events of one pod is limited, so the one about the kill may be missing. It is likely if the run was ended from outside
-/// after such failures, and these were enough for the kubelet.
-fn likely_killed<'a>(
-    scene: &Scene<'a>,
+/// The kind of probe that probably ended the last run, and its newest failure. The event about the
+/// kill may be missing, because the number of events per pod is limited. A kill is likely if the
+/// run was ended from outside after enough probe failures.
+fn infer_probe_kill<'a>(
+    context: &VerdictContext<'a>,
     pod: &Pod,
     container: &Container,
 ) -> Option<(&'static str, &'a Event)> {
     let end = container
-        .last_end
+        .last_termination
         .as_ref()
         .filter(|end| [137, 143].contains(&end.exit_code) || end.exit_code == 0)?;
-    if end.reason == "OOMKilled" || container.restarts == 0 {
+    if end.reason == "OOMKilled" || container.restart_count == 0 {
         return None;
     }
-    let found = ["startup", "liveness"]
+
+    let failures = ["startup", "liveness"]
         .into_iter()
-        .filter_map(|which| Some((which, failure(scene, pod, which)?)));
-    let (which, event) = found.max_by_key(|(_, event)| event.last)?;
-    let before_the_end = event
-        .last
-        .zip(end.at)
-        .is_some_and(|(last, at)| seconds(at, last) < RECENT);
-    let enough = if which == "liveness" {
-        reached_threshold(scene, pod)
+        .filter_map(|probe_kind| {
+            Some((probe_kind, newest_probe_failure(context, pod, probe_kind)?))
+        });
+    let (probe_kind, event) = failures.max_by_key(|(_, event)| event.last_seen_at)?;
+
+    let is_near_end = event
+        .last_seen_at
+        .zip(end.finished_at)
+        .is_some_and(|(last, at)| seconds_since(at, last) < MAX_EVENT_AGE_SECS);
+    let has_enough_failures = if probe_kind == "liveness" {
+        reached_liveness_threshold(context, pod)
     } else {
-        ran_out_of_patience(scene, end)
+        exceeded_startup_probe(context, end)
     };
-    (before_the_end && enough).then_some((which, event))
+    (is_near_end && has_enough_failures).then_some((probe_kind, event))
 }
 
-/// A probe that "errored" could not be run, as in a container that has just died. The kubelet does not count it.
-fn is_failure(event: &Event, which: &str) -> bool {
+/// Whether the event reports a failure of this probe. A probe that "errored" could not be run, as
+/// in a container that has just died, and the kubelet does not count it.
+fn is_probe_failure(event: &Event, probe_kind: &str) -> bool {
     event.reason == "Unhealthy"
         && event
             .message
             .to_ascii_lowercase()
-            .starts_with(&format!("{which} probe failed"))
+            .starts_with(&format!("{probe_kind} probe failed"))
 }
 
-/// The newest failure of this probe.
-fn failure<'a>(scene: &Scene<'a>, pod: &Pod, which: &str) -> Option<&'a Event> {
-    newest(scene, &format!("Pod/{}", pod.name), |event| {
-        is_failure(event, which)
+/// The newest event about a failure of this probe.
+fn newest_probe_failure<'a>(
+    context: &VerdictContext<'a>,
+    pod: &Pod,
+    probe_kind: &str,
+) -> Option<&'a Event> {
+    newest_event(context, &format!("Pod/{}", pod.name), |event| {
+        is_probe_failure(event, probe_kind)
     })
 }
 
-/// Whether the liveness probe has failed `failureThreshold` times. It also fails once for a server that is killed by something else.
-fn reached_threshold(scene: &Scene, pod: &Pod) -> bool {
+/// Whether the liveness probe has failed `failureThreshold` times. It also fails once for a server
+/// that is killed by something else.
+fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
     let object = format!("Pod/{}", pod.name);
-    let failures = recent(scene, &object).filter(|event| is_failure(event, "liveness"));
+    let failures =
+        recent_events(context, &object).filter(|event| is_probe_failure(event, "liveness"));
     let count = failures.fold(0_u32, |count, event| count.saturating_add(event.count));
-    scene
-        .seen
+    context
+        .snapshot
         .objects
         .stateful_set
         .layout
         .liveness_probe
         .as_ref()
-        .is_some_and(|probe| count >= probe.failures)
+        .is_some_and(|probe| count >= probe.failure_threshold)
 }
 
 /// Whether this run lasted as long as its startup probe lets a server start.
-fn ran_out_of_patience(scene: &Scene, end: &ContainerEnd) -> bool {
-    let probe = scene
-        .seen
+fn exceeded_startup_probe(context: &VerdictContext, end: &ContainerTermination) -> bool {
+    let probe = context
+        .snapshot
         .objects
         .stateful_set
         .layout
         .startup_probe
         .as_ref();
-    let lasted = end
-        .at
-        .zip(end.started)
-        .map(|(at, started)| seconds(at, started));
-    probe.zip(lasted).is_some_and(|(probe, lasted)| {
-        u64::try_from(lasted).is_ok_and(|lasted| lasted >= u64::from(probe.patience()))
+    let run_secs = end
+        .finished_at
+        .zip(end.started_at)
+        .map(|(at, started)| seconds_since(at, started));
+    probe.zip(run_secs).is_some_and(|(probe, run_secs)| {
+        u64::try_from(run_secs)
+            .is_ok_and(|run_secs| run_secs >= u64::from(probe.seconds_until_kill()))
     })
 }
 
 /// Whether the liveness probe of this run is known to fail.
-pub(in crate::decide::verdict) fn liveness_fails(scene: &Scene, ordinal: Ordinal) -> bool {
-    let object = format!("Pod/{}", scene.pod_name(ordinal));
-    let of_this_run = |event: &Event| {
-        let age = event.last.map(|last| seconds(scene.seen.taken, last));
-        age.zip(super::age(scene, ordinal))
+pub(in crate::decide::verdict) fn is_liveness_failing(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+) -> bool {
+    let object = format!("Pod/{}", context.pod_name(ordinal));
+    let is_from_this_run = |event: &Event| {
+        let age = event
+            .last_seen_at
+            .map(|last| seconds_since(context.snapshot.taken_at, last));
+        age.zip(super::container_age_secs(context, ordinal))
             .is_some_and(|(age, running)| age <= running)
     };
-    newest(scene, &object, |event| {
-        is_failure(event, "liveness") && of_this_run(event)
+    newest_event(context, &object, |event| {
+        is_probe_failure(event, "liveness") && is_from_this_run(event)
     })
     .is_some()
 }
 
-/// A pod that is scheduled, but whose volume is not attached or mounted.
-pub(super) fn volume(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
-    let waits = match scene.database(ordinal).map(|container| &container.state) {
+/// The finding for a pod that is scheduled, but whose volume is not attached or mounted.
+pub(super) fn check_volume_attachment(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    pod: &Pod,
+) -> Option<Finding> {
+    let is_waiting = match context
+        .database_container(ordinal)
+        .map(|container| &container.state)
+    {
         Some(ContainerState::Waiting { reason, .. }) => {
             reason == "ContainerCreating" || reason == "PodInitializing"
         }
         Some(ContainerState::Unreported) | None => pod.node.is_some(),
         Some(ContainerState::Running { .. } | ContainerState::Terminated(_)) => false,
     };
-    let is = |event: &Event| {
+
+    let is_volume_failure = |event: &Event| {
         ["FailedAttachVolume", "FailedMount", "FailedMapVolume"].contains(&event.reason.as_str())
     };
-    let event = newest(scene, &format!("Pod/{}", pod.name), is)
-        .filter(|_| waits && pod.deletion.is_none())?;
-    let what = if event.message.contains("Multi-Attach") {
+    let event = newest_event(context, &format!("Pod/{}", pod.name), is_volume_failure)
+        .filter(|_| is_waiting && pod.deletion_timestamp.is_none())?;
+
+    let problem = if event.message.contains("Multi-Attach") {
         "is still attached to another node"
     } else {
         "cannot be attached or mounted"
     };
     let finding = Finding::new(
         &rule::VOLUME_NOT_ATTACHED,
-        format!("{} waits for a volume that {what}", pod.name),
+        format!("{} waits for a volume that {problem}", pod.name),
     );
     Some(
-        with(scene, finding, event)
-            .kubectl(&format!("describe pod {}", pod.name))
-            .about([&pod.name]),
+        with_event(context, finding, event)
+            .suggest_kubectl(&format!("describe pod {}", pod.name))
+            .with_pods([&pod.name]),
     )
 }

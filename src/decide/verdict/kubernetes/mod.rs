@@ -1,9 +1,10 @@
-//! The StatefulSet, its pods and nodes, as Kubernetes reports them. Every pod whose server is down gets exactly one cause here.
+//! The StatefulSet, its pods and nodes, as Kubernetes reports them. Every pod whose server is down
+//! gets exactly one cause here.
 
 pub(super) mod events;
 mod nodes;
+mod operation;
 mod pods;
-mod undertaking;
 
 use jiff::Timestamp;
 
@@ -12,79 +13,89 @@ use crate::decide::rules::kubernetes as rule;
 use crate::model::kubernetes::{Pod, PodManagement, UpdateStrategy};
 use crate::model::names::Ordinal;
 
-use crate::decide::exit::Standing;
-use crate::decide::verdict::scene::{Scene, list, verb};
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-pub(super) use pods::{age, quiet};
+pub(super) use pods::{container_age_secs, no_sql_finding};
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let mut found = set(scene);
-    let (nodes, on_bad_nodes) = nodes::nodes(scene);
-    found.extend(nodes);
-    found.extend(missing(scene));
-    found.extend(no_server_runs(scene));
-    for (ordinal, pod) in scene.pods() {
+pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = stateful_set_findings(context);
+    let (node_findings, on_bad_nodes) = nodes::check_nodes(context);
+    findings.extend(node_findings);
+    findings.extend(check_missing_pods(context));
+    findings.extend(check_no_server_runs(context));
+
+    for (ordinal, pod) in context.pods() {
         if !on_bad_nodes.contains(&ordinal) {
-            found.extend(pods::pod_cause(scene, ordinal, pod));
+            findings.extend(pods::check_pod(context, ordinal, pod));
         }
-        found.extend(pods::last_end(scene, ordinal, pod));
-        found.extend(events::probe_kills(scene, ordinal, pod));
-        found.extend(events::volume(scene, ordinal, pod));
+        findings.extend(pods::check_recent_restart(context, ordinal, pod));
+        findings.extend(events::check_probe_kills(context, ordinal, pod));
+        findings.extend(events::check_volume_attachment(context, ordinal, pod));
     }
-    found.extend(pods::readiness(scene));
-    found.extend(revisions(scene));
-    found
+
+    findings.extend(pods::readiness_findings(context));
+    findings.extend(check_rollout_state(context));
+    findings
 }
 
 /// Findings about the StatefulSet itself.
-fn set(scene: &Scene) -> Vec<Finding> {
-    let set = &scene.seen.objects.stateful_set;
+fn stateful_set_findings(context: &VerdictContext) -> Vec<Finding> {
+    let set = &context.snapshot.objects.stateful_set;
     let describe = format!("describe statefulset {}", set.name);
-    let mut found = Vec::new();
-    if let Some(at) = set.deletion {
-        found.push(
+    let mut findings = Vec::new();
+
+    if let Some(deleted_at) = set.deletion_timestamp {
+        findings.push(
             Finding::new(
                 &rule::SET_BEING_DELETED,
                 format!("StatefulSet {} is being deleted", set.name),
             )
-            .seen(
+            .with_evidence(
                 format!("metadata.deletionTimestamp of statefulset/{}", set.name),
-                at,
+                deleted_at,
             )
-            .kubectl(&describe),
+            .suggest_kubectl(&describe),
         );
     }
+
     if set.replicas == 0 {
-        found.push(undertaking::scaled_to_zero(scene));
+        findings.push(operation::scaled_to_zero_finding(context));
     } else {
-        found.extend(undertaking::unfinished(scene));
+        findings.extend(operation::check_unfinished_operation(context));
     }
+
     if set.observed_generation < set.generation {
-        found.push(
+        findings.push(
             Finding::new(
                 &rule::CONTROLLER_BEHIND,
                 "the StatefulSet controller has not processed the last change",
             )
-            .seen("metadata.generation", set.generation)
-            .seen("status.observedGeneration", set.observed_generation)
-            .kubectl(&describe),
+            .with_evidence("metadata.generation", set.generation)
+            .with_evidence("status.observedGeneration", set.observed_generation)
+            .suggest_kubectl(&describe),
         );
     }
+
     if set.deletes_claims_when_scaled {
-        found.push(
+        findings.push(
             Finding::new(
                 &rule::CLAIMS_DELETED_WHEN_SCALED,
                 format!("a scale-in of StatefulSet {} deletes volumes", set.name),
             )
-            .seen(
+            .with_evidence(
                 "spec.persistentVolumeClaimRetentionPolicy.whenScaled",
                 "Delete",
             ),
         );
     }
-    for (ordinal, _) in scene.pods().filter(|(ordinal, _)| !set.wants(*ordinal)) {
-        let name = scene.pod_name(ordinal);
-        found.push(
+
+    for (ordinal, _) in context
+        .pods()
+        .filter(|(ordinal, _)| !set.includes_ordinal(*ordinal))
+    {
+        let name = context.pod_name(ordinal);
+        findings.push(
             Finding::new(
                 &rule::EXTRA_POD,
                 format!(
@@ -92,17 +103,18 @@ fn set(scene: &Scene) -> Vec<Finding> {
                     set.replicas
                 ),
             )
-            .seen("spec.replicas", set.replicas)
-            .seen("spec.ordinals.start", set.start)
-            .kubectl(&format!("describe pod {name}"))
-            .about([name]),
+            .with_evidence("spec.replicas", set.replicas)
+            .with_evidence("spec.ordinals.start", set.start_ordinal)
+            .suggest_kubectl(&format!("describe pod {name}"))
+            .with_pods([name]),
         );
     }
-    found
+
+    findings
 }
 
-fn selector(scene: &Scene) -> String {
-    let pairs = &scene.seen.objects.stateful_set.selector;
+fn format_selector(context: &VerdictContext) -> String {
+    let pairs = &context.snapshot.objects.stateful_set.selector;
     pairs
         .iter()
         .map(|(key, value)| format!("{key}={value}"))
@@ -110,141 +122,163 @@ fn selector(scene: &Scene) -> String {
         .join(",")
 }
 
-/// Pods of the StatefulSet that do not exist.
-fn missing(scene: &Scene) -> Option<Finding> {
-    let set = &scene.seen.objects.stateful_set;
-    let gone: Vec<String> = set
-        .wanted()
-        .filter(|ordinal| scene.pod(*ordinal).is_none())
-        .map(|ordinal| scene.pod_name(ordinal))
+/// The finding for pods of the StatefulSet that do not exist.
+fn check_missing_pods(context: &VerdictContext) -> Option<Finding> {
+    let set = &context.snapshot.objects.stateful_set;
+    let missing_pods: Vec<String> = set
+        .desired_ordinals()
+        .filter(|ordinal| context.pod(*ordinal).is_none())
+        .map(|ordinal| context.pod_name(ordinal))
         .collect();
     let describe = format!("describe statefulset {}", set.name);
-    if gone.is_empty() {
+    if missing_pods.is_empty() {
         return None;
     }
-    if scene.pods().next().is_none() {
+
+    if context.pods().next().is_none() {
         let summary = format!(
             "StatefulSet {} should have {} pods and has none",
             set.name, set.replicas
         );
-        let finding = Finding::new(&rule::NO_PODS, summary).seen("spec.replicas", set.replicas);
+        let finding =
+            Finding::new(&rule::NO_PODS, summary).with_evidence("spec.replicas", set.replicas);
         return Some(
-            events::tell(scene, finding, &events::of_set(scene), &["FailedCreate"])
-                .kubectl(&describe)
-                .about(gone),
+            events::with_newest_event(
+                context,
+                finding,
+                &events::stateful_set_ref(context),
+                &["FailedCreate"],
+            )
+            .suggest_kubectl(&describe)
+            .with_pods(missing_pods),
         );
     }
+
     let mut finding = Finding::new(
         &rule::POD_MISSING,
-        format!("{} {} not exist", list(&gone), verb(&gone, "does", "do")),
+        format!(
+            "{} {} not exist",
+            join_with_and(&missing_pods),
+            singular_or_plural(&missing_pods, "does", "do")
+        ),
     )
-    .seen("spec.replicas", set.replicas);
-    let unready = scene
+    .with_evidence("spec.replicas", set.replicas);
+    let unready = context
         .pods()
-        .find(|(ordinal, pod)| set.wants(*ordinal) && !pod.ready);
+        .find(|(ordinal, pod)| set.includes_ordinal(*ordinal) && !pod.is_ready);
     if let (PodManagement::OrderedReady, Some((_, pod))) = (set.pod_management, unready) {
-        finding = finding.seen(
+        finding = finding.with_evidence(
             "podManagementPolicy",
             format!("OrderedReady: waits until {} is Ready", pod.name),
         );
     }
-    let finding = events::tell(scene, finding, &events::of_set(scene), &["FailedCreate"]);
-    Some(finding.kubectl(&describe).about(gone))
+
+    let finding = events::with_newest_event(
+        context,
+        finding,
+        &events::stateful_set_ref(context),
+        &["FailedCreate"],
+    );
+    Some(finding.suggest_kubectl(&describe).with_pods(missing_pods))
 }
 
-/// All servers are down, so it is unknown what kind of cluster this is.
-fn no_server_runs(scene: &Scene) -> Option<Finding> {
-    let wanted: Vec<Ordinal> = scene.wanted().collect();
-    let down = |ordinal: &Ordinal| scene.standing(*ordinal) == Standing::Down;
+/// The finding that all servers are down, so that it is unknown what kind of cluster this is.
+fn check_no_server_runs(context: &VerdictContext) -> Option<Finding> {
+    let wanted: Vec<Ordinal> = context.desired_ordinals().collect();
+    let is_down = |ordinal: &Ordinal| context.availability(*ordinal) == ServerAvailability::Down;
     let has_ended = |ordinal: &Ordinal| {
-        scene
-            .database(*ordinal)
-            .is_some_and(|container| container.last_end.is_some())
+        context
+            .database_container(*ordinal)
+            .is_some_and(|container| container.last_termination.is_some())
     };
     if wanted.len() < 2
-        || scene.is_galera()
-        || !wanted.iter().all(down)
+        || context.is_galera()
+        || !wanted.iter().all(is_down)
         || !wanted.iter().any(has_ended)
     {
         return None;
     }
-    let names = scene.names(wanted.iter().copied());
+
+    let names = context.pod_names(wanted.iter().copied());
     let mut finding = Finding::new(
         &rule::NO_SERVER_RUNS,
-        format!("none of {} runs", list(&names)),
+        format!("none of {} runs", join_with_and(&names)),
     );
     for ordinal in wanted {
-        if let Some(why) = scene.unknown(ordinal) {
-            finding = finding.seen(format!("server of {}", scene.pod_name(ordinal)), why);
+        if let Some(why) = context.server_error(ordinal) {
+            finding =
+                finding.with_evidence(format!("server of {}", context.pod_name(ordinal)), why);
         }
     }
-    Some(finding.about(names))
+    Some(finding.with_pods(names))
 }
 
-/// Rollouts: finished, under way, held, or left to deletions.
-fn revisions(scene: &Scene) -> Option<Finding> {
-    let set = &scene.seen.objects.stateful_set;
-    let old: Vec<(Ordinal, &Pod)> = scene
+/// The finding for a rollout that is in progress, held by a partition, or waiting for pods to be
+/// deleted.
+fn check_rollout_state(context: &VerdictContext) -> Option<Finding> {
+    let set = &context.snapshot.objects.stateful_set;
+    let outdated: Vec<(Ordinal, &Pod)> = context
         .pods()
         .filter(|(ordinal, pod)| {
-            set.wants(*ordinal)
+            set.includes_ordinal(*ordinal)
                 && pod
                     .revision
                     .as_ref()
-                    .is_some_and(|own| *own != set.update_revision)
+                    .is_some_and(|revision| *revision != set.update_revision)
         })
         .collect();
-    let names = |pods: &[(Ordinal, &Pod)]| {
+    let names_of = |pods: &[(Ordinal, &Pod)]| {
         pods.iter()
             .map(|(_, pod)| pod.name.clone())
             .collect::<Vec<_>>()
     };
+
     let (rule, pods, summary) = match set.update_strategy {
-        UpdateStrategy::OnDelete if old.is_empty() => return None,
-        UpdateStrategy::OnDelete if scene.operator_deletes_old_pods() => {
-            let pods = names(&old);
+        UpdateStrategy::OnDelete if outdated.is_empty() => return None,
+        UpdateStrategy::OnDelete if context.operator_deletes_old_pods() => {
+            let pods = names_of(&outdated);
             let summary = format!(
                 "the operator's rollout has not finished: {} still {} an older revision",
-                list(&pods),
-                verb(&pods, "runs", "run")
+                join_with_and(&pods),
+                singular_or_plural(&pods, "runs", "run")
             );
             (&rule::ROLLOUT_UNFINISHED, pods, summary)
         }
         UpdateStrategy::OnDelete => {
-            let pods = names(&old);
+            let pods = names_of(&outdated);
             let summary = format!(
                 "{} {} the newest template only when deleted",
-                list(&pods),
-                verb(&pods, "gets", "get")
+                join_with_and(&pods),
+                singular_or_plural(&pods, "gets", "get")
             );
             (&rule::ON_DELETE_MIXED, pods, summary)
         }
         UpdateStrategy::RollingUpdate { partition } => {
-            let first = Ordinal(set.start.saturating_add(partition));
-            let due: Vec<_> = old
+            let first_updated = Ordinal(set.start_ordinal.saturating_add(partition));
+            let due: Vec<_> = outdated
                 .iter()
-                .filter(|(ordinal, _)| *ordinal >= first)
+                .filter(|(ordinal, _)| *ordinal >= first_updated)
                 .copied()
                 .collect();
             if !due.is_empty() {
-                let pods = names(&due);
+                let pods = names_of(&due);
                 let summary = format!(
                     "a rollout has not finished: {} still {} an older revision",
-                    list(&pods),
-                    verb(&pods, "runs", "run")
+                    join_with_and(&pods),
+                    singular_or_plural(&pods, "runs", "run")
                 );
                 (&rule::ROLLOUT_UNFINISHED, pods, summary)
-            } else if !old.is_empty() {
-                let pods = names(&old);
+            } else if !outdated.is_empty() {
+                let pods = names_of(&outdated);
                 let summary = format!(
                     "a rollout is held by partition {partition}: {} {} an older revision",
-                    list(&pods),
-                    verb(&pods, "runs", "run")
+                    join_with_and(&pods),
+                    singular_or_plural(&pods, "runs", "run")
                 );
                 (&rule::PARTITION_PAUSED, pods, summary)
             } else if partition > 0 {
                 let summary = format!(
-                    "partition {partition} is set: the next rollout replaces only ordinals from {first} up"
+                    "partition {partition} is set: the next rollout replaces only ordinals from {first_updated} up"
                 );
                 (&rule::PARTITION_SET, Vec::new(), summary)
             } else {
@@ -252,36 +286,38 @@ fn revisions(scene: &Scene) -> Option<Finding> {
             }
         }
     };
+
     let mut finding =
-        Finding::new(rule, summary).seen("status.updateRevision", &set.update_revision);
-    for (_, pod) in old {
-        finding = finding.seen(
+        Finding::new(rule, summary).with_evidence("status.updateRevision", &set.update_revision);
+    for (_, pod) in outdated {
+        finding = finding.with_evidence(
             format!("revision of pod/{}", pod.name),
             pod.revision.as_deref().unwrap_or_default(),
         );
     }
+
     let finding = if rule == &rule::PARTITION_PAUSED {
-        finding.plugin(&format!("upgrade {}", set.name))
+        finding.suggest_plugin(&format!("upgrade {}", set.name))
     } else {
         finding
     };
     Some(
         finding
-            .kubectl(&format!("describe statefulset {}", set.name))
-            .about(pods),
+            .suggest_kubectl(&format!("describe statefulset {}", set.name))
+            .with_pods(pods),
     )
 }
 
-fn seconds(taken: Timestamp, at: Timestamp) -> i64 {
-    taken.duration_since(at).as_secs()
+fn seconds_since(now: Timestamp, time: Timestamp) -> i64 {
+    now.duration_since(time).as_secs()
 }
 
-/// How long before `taken` something was, for people.
-pub(in crate::decide) fn before(taken: Timestamp, at: Timestamp) -> String {
-    span(seconds(taken, at))
+/// Formats how long before `now` something happened, such as `5 min`.
+pub(in crate::decide) fn format_age(now: Timestamp, time: Timestamp) -> String {
+    format_seconds(seconds_since(now, time))
 }
 
-pub(super) fn span(seconds: i64) -> String {
+pub(super) fn format_seconds(seconds: i64) -> String {
     match seconds.max(0) {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7200 => format!("{} min", seconds / 60),

@@ -1,139 +1,171 @@
-//! Pods and their containers: why a server does not run, and where readiness and the server disagree.
+//! Pods and their containers: why a server does not run, and where readiness and the server
+//! disagree.
 
 use jiff::Timestamp;
 
-use crate::decide::exit::Standing;
+use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::kubernetes as rule;
-use crate::decide::verdict::scene::{Scene, list, process, verb};
+use crate::decide::verdict::context::{
+    VerdictContext, describe_process, join_with_and, singular_or_plural,
+};
 use crate::decide::verdict::storage;
 use crate::model::fact::Why;
-use crate::model::kubernetes::{Container, ContainerEnd, ContainerState, Pod};
+use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
 
-use super::{before, seconds, span};
+use super::{format_age, format_seconds, seconds_since};
 
-/// Seconds after which a start without an answer is no longer normal.
-const LONG_START: i64 = 600;
-/// A run that ends sooner, in seconds, has failed to start.
-const SHORT_RUN: i64 = 120;
+/// Seconds after which it is no longer normal that a starting server does not respond.
+const LONG_START_SECS: i64 = 600;
+/// A run that ends in fewer seconds than this counts as a failed start.
+const FAILED_START_SECS: i64 = 120;
 
-/// Seconds over the grace period after which a pod should be gone.
-const STUCK: i64 = 30;
+/// Seconds that Kubernetes is given to catch up: to remove a pod after its grace period, or to mark
+/// a healthy one Ready.
+const KUBELET_TOLERANCE_SECS: i64 = 30;
 
-/// The reason why the server of this pod does not respond, as far as Kubernetes knows it.
-pub(super) fn pod_cause(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
-    let taken = scene.seen.taken;
+/// The finding that says why the server of this pod does not respond, as far as Kubernetes knows.
+pub(super) fn check_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
+    let taken = context.snapshot.taken_at;
     let name = &pod.name;
     let describe = format!("describe pod {name}");
-    if let Some(deadline) = pod.deletion {
-        let over = seconds(taken, deadline);
-        let (rule, summary) = if over > STUCK {
+
+    if let Some(deadline) = pod.deletion_timestamp {
+        let overdue_secs = seconds_since(taken, deadline);
+        let (rule, summary) = if overdue_secs > KUBELET_TOLERANCE_SECS {
             (
                 &rule::TERMINATING_LONG,
                 format!(
                     "{name} still exists {} after its grace period",
-                    before(taken, deadline)
+                    format_age(taken, deadline)
                 ),
             )
         } else {
             (&rule::TERMINATING, format!("{name} is being deleted"))
         };
-        let finding = Finding::new(rule, summary).seen(
+        let finding = Finding::new(rule, summary).with_evidence(
             format!("metadata.deletionTimestamp of pod/{name}"),
             deadline,
         );
-        return Some(finding.kubectl(&describe).about([name]));
+        return Some(finding.suggest_kubectl(&describe).with_pods([name]));
     }
-    let finding = match scene.standing(ordinal) {
-        Standing::Up | Standing::Unseen(_) => return None,
-        Standing::Hung => hung(scene, ordinal, name),
-        Standing::Quiet if scene.is_galera() => return None,
-        Standing::Quiet => quiet(scene, ordinal, pod),
-        Standing::Down => down(scene, ordinal, pod)?,
+
+    let finding = match context.availability(ordinal) {
+        ServerAvailability::Responding | ServerAvailability::Unknown(_) => return None,
+        ServerAvailability::Hung => hung_server_finding(context, ordinal, name),
+        ServerAvailability::NotAcceptingSql if context.is_galera() => return None,
+        ServerAvailability::NotAcceptingSql => no_sql_finding(context, ordinal, pod),
+        ServerAvailability::Down => check_down_pod(context, ordinal, pod)?,
     };
-    Some(finding.kubectl(&describe).about([name]))
+    Some(finding.suggest_kubectl(&describe).with_pods([name]))
 }
 
-/// A server process that does not respond.
-fn hung(scene: &Scene, ordinal: Ordinal, name: &str) -> Finding {
+/// The finding for a server process that does not respond.
+fn hung_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -> Finding {
     let mut finding = Finding::new(
         &rule::SERVER_HANGS,
         format!("the server of {name} runs but does not respond"),
     );
-    if let Some(why) = scene.unknown(ordinal) {
-        finding = finding.seen(format!("SQL on {name}"), why);
+    if let Some(why) = context.server_error(ordinal) {
+        finding = finding.with_evidence(format!("SQL on {name}"), why);
     }
-    match scene.files(ordinal) {
-        Some(disk) => finding.seen(format!("server process of {name}"), process(disk)),
+    match context.files(ordinal) {
+        Some(disk) => {
+            finding.with_evidence(format!("server process of {name}"), describe_process(disk))
+        }
         None => finding,
     }
 }
 
-/// A container that responds, but whose server accepts no statements (not for Galera, where this has more meanings).
-pub(in crate::decide::verdict) fn quiet(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Finding {
-    let (name, taken) = (&pod.name, scene.seen.taken);
-    if scene.files(ordinal).is_some_and(|disk| disk.died) {
-        return died(scene, ordinal, name);
+/// The finding for a container that responds while its server accepts no statements. For Galera,
+/// more specific causes are checked first.
+pub(in crate::decide::verdict) fn no_sql_finding(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    pod: &Pod,
+) -> Finding {
+    let name = &pod.name;
+    let taken = context.snapshot.taken_at;
+    if context
+        .files(ordinal)
+        .is_some_and(|disk| disk.has_server_exited)
+    {
+        return dead_server_finding(context, ordinal, name);
     }
-    let container = scene.database(ordinal);
+
+    let container = context.database_container(ordinal);
     if let Some(end) = container.and_then(|container| crash_loop_end(container, taken)) {
-        return crash(name, container, end).kubectl(&format!("logs {name} --previous --tail=50"));
+        return crash_loop_finding(name, container, end)
+            .suggest_kubectl(&format!("logs {name} --previous --tail=50"));
     }
-    let (rule, summary) = match age(scene, ordinal) {
-        Some(running) if running > LONG_START => (
-            &rule::STARTS_LONG,
+
+    let (rule, summary) = match container_age_secs(context, ordinal) {
+        Some(running) if running > LONG_START_SECS => (
+            &rule::SLOW_START,
             format!(
                 "the server of {name} has been starting for {}",
-                span(running)
+                format_seconds(running)
             ),
         ),
         _ => (&rule::STARTING, format!("the server of {name} is starting")),
     };
+
     let mut finding = Finding::new(rule, summary);
-    if let Some(why) = scene.unknown(ordinal) {
-        finding = finding.seen(format!("SQL on {name}"), why);
+    if let Some(why) = context.server_error(ordinal) {
+        finding = finding.with_evidence(format!("SQL on {name}"), why);
     }
-    if let Some(disk) = scene.files(ordinal) {
-        finding = finding.seen(format!("server process of {name}"), process(disk));
+    if let Some(disk) = context.files(ordinal) {
+        finding =
+            finding.with_evidence(format!("server process of {name}"), describe_process(disk));
     }
-    finding.kubectl(&format!("logs {name} --tail=50"))
+    finding.suggest_kubectl(&format!("logs {name} --tail=50"))
 }
 
-/// A container that runs without its server. The command that starts it again must not delete its data.
-fn died(scene: &Scene, ordinal: Ordinal, name: &str) -> Finding {
-    let set = &scene.seen.target.name;
-    let container = &scene.seen.objects.stateful_set.layout.container;
+/// The finding for a container that runs without its server. The suggested restart must not delete
+/// its data.
+fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -> Finding {
+    let set = &context.snapshot.target.name;
+    let container = &context
+        .snapshot
+        .objects
+        .stateful_set
+        .layout
+        .server_container;
     let finding = Finding::new(
         &rule::SERVER_DIED,
         format!("the server of {name} has died, but its container still runs"),
     )
-    .seen(
+    .with_evidence(
         format!("server process of {name}"),
         "none runs, although one was started in this container",
     )
-    .kubectl(&format!("logs {name} -c {container} --tail=50"));
-    if let Some(folder) = scene.seen.lost_with_pod(ordinal) {
-        let finding = finding.seen(format!("{} in {name} is on", folder.path), &folder.medium);
-        return finding.kubectl(&format!(
+    .suggest_kubectl(&format!("logs {name} -c {container} --tail=50"));
+
+    if let Some(folder) = context.snapshot.folder_lost_with_pod(ordinal) {
+        let finding =
+            finding.with_evidence(format!("{} in {name} is on", folder.path), &folder.medium);
+        return finding.suggest_kubectl(&format!(
             "cp {name}:{} {name}-data -c {container}",
             folder.path
         ));
     }
-    let has_cluster = !scene.is_galera() || scene.groups.primaries().next().is_some();
-    finding.plugin(&if has_cluster {
+
+    let has_cluster = !context.is_galera() || context.groups.primary_components().next().is_some();
+    finding.suggest_plugin(&if has_cluster {
         format!("restart {set} --pod {name}")
     } else {
         format!("galera recover {set}")
     })
 }
 
-/// A pod whose database container does not run. `None`: a storage finding has the cause.
-fn down(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
+/// The finding for a pod whose database container does not run. `None` if a storage finding has the
+/// cause.
+fn check_down_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
     let name = &pod.name;
     if pod.phase == "Failed" {
         let evicted = if pod
-            .reason
+            .status_reason
             .as_ref()
             .is_some_and(|reason| reason.starts_with("Evicted"))
         {
@@ -142,105 +174,126 @@ fn down(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
             ""
         };
         let finding = Finding::new(&rule::POD_FAILED, format!("{name} has failed{evicted}"));
-        let finding = finding.seen(format!("status.phase of pod/{name}"), &pod.phase);
-        return Some(match &pod.reason {
-            Some(reason) => finding.seen(format!("status.reason of pod/{name}"), reason),
+        let finding = finding.with_evidence(format!("status.phase of pod/{name}"), &pod.phase);
+        return Some(match &pod.status_reason {
+            Some(reason) => finding.with_evidence(format!("status.reason of pod/{name}"), reason),
             None => finding,
         });
     }
-    if let Some(reason) = &pod.unscheduled {
-        let blames_claim = storage::blames_claim(scene, pod);
+
+    if let Some(reason) = &pod.unscheduled_reason {
+        let is_claim_problem = storage::is_blocked_by_claim(context, pod);
         let finding = Finding::new(
             &rule::UNSCHEDULABLE,
             format!("{name} cannot be scheduled on any node"),
         );
-        return (!blames_claim)
-            .then(|| finding.seen(format!("condition PodScheduled of pod/{name}"), reason));
+        return (!is_claim_problem).then(|| {
+            finding.with_evidence(format!("condition PodScheduled of pod/{name}"), reason)
+        });
     }
-    for container in pod.init_containers_before(&scene.seen.objects.stateful_set.layout.container) {
-        if let Some(finding) = stuck_init(name, container) {
+
+    for container in pod.init_containers_awaited_by(
+        &context
+            .snapshot
+            .objects
+            .stateful_set
+            .layout
+            .server_container,
+    ) {
+        if let Some(finding) = check_init_container(name, container) {
             return Some(finding);
         }
     }
-    let Some(container) = scene.database(ordinal) else {
+
+    let Some(container) = context.database_container(ordinal) else {
         let finding = Finding::new(&rule::STARTING, format!("{name} is starting"));
-        return Some(finding.seen(format!("status.phase of pod/{name}"), &pod.phase));
+        return Some(finding.with_evidence(format!("status.phase of pod/{name}"), &pod.phase));
     };
-    if !pod.claims.is_empty() && storage::blames_claim(scene, pod) {
+    if !pod.claim_names.is_empty() && storage::is_blocked_by_claim(context, pod) {
         return None;
     }
-    Some(down_container(scene, ordinal, name, container))
+    Some(down_container_finding(context, ordinal, name, container))
 }
 
-/// An init container that cannot succeed.
-fn stuck_init(pod: &str, container: &Container) -> Option<Finding> {
-    let named = format!("init container {} of {pod}", container.name);
+/// The finding for an init container that cannot succeed.
+fn check_init_container(pod: &str, container: &Container) -> Option<Finding> {
+    let subject = format!("init container {} of {pod}", container.name);
     let finding = match &container.state {
         ContainerState::Waiting { reason, message } if is_pull_problem(reason) => {
-            pull(&named, &container.image, reason, message)
+            image_pull_finding(&subject, &container.image, reason, message)
         }
         ContainerState::Waiting { reason, .. } if reason == "CrashLoopBackOff" => {
             let end = container
-                .last_end
+                .last_termination
                 .as_ref()
                 .map_or_else(|| reason.clone(), describe_end);
-            Finding::new(&rule::INIT_FAILING, format!("{named} is crash-looping"))
-                .seen(format!("last end of {named}"), end)
+            Finding::new(&rule::INIT_FAILING, format!("{subject} is crash-looping"))
+                .with_evidence(format!("last end of {subject}"), end)
         }
         ContainerState::Terminated(end) if end.exit_code != 0 => {
-            Finding::new(&rule::INIT_FAILING, format!("{named} has failed"))
-                .seen(format!("state of {named}"), describe_end(end))
+            Finding::new(&rule::INIT_FAILING, format!("{subject} has failed"))
+                .with_evidence(format!("state of {subject}"), describe_end(end))
         }
         _ => return None,
     };
-    Some(finding.kubectl(&format!("logs {pod} -c {} --tail=50", container.name)))
+    Some(finding.suggest_kubectl(&format!("logs {pod} -c {} --tail=50", container.name)))
 }
 
-fn down_container(scene: &Scene, ordinal: Ordinal, name: &str, container: &Container) -> Finding {
-    let state = format!("state of container {} in {name}", container.name);
+fn down_container_finding(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    name: &str,
+    container: &Container,
+) -> Finding {
+    let state_source = format!("state of container {} in {name}", container.name);
     let logs = format!("logs {name} -c {} --previous --tail=50", container.name);
+
     match &container.state {
-        ContainerState::Waiting { reason, message } if is_pull_problem(reason) => pull(
-            &format!("container {} of {name}", container.name),
-            &container.image,
-            reason,
-            message,
-        ),
+        ContainerState::Waiting { reason, message } if is_pull_problem(reason) => {
+            image_pull_finding(
+                &format!("container {} of {name}", container.name),
+                &container.image,
+                reason,
+                message,
+            )
+        }
         ContainerState::Waiting { reason, .. } if reason == "CrashLoopBackOff" => {
-            match &container.last_end {
-                Some(end) => crash(name, Some(container), end).kubectl(&logs),
+            match &container.last_termination {
+                Some(end) => crash_loop_finding(name, Some(container), end).suggest_kubectl(&logs),
                 None => Finding::new(
                     &rule::CRASH_LOOP,
                     format!("the server of {name} is crash-looping"),
                 )
-                .seen(state, reason),
+                .with_evidence(state_source, reason),
             }
         }
-        ContainerState::Waiting { reason, message } if is_start(reason) => {
+        ContainerState::Waiting { reason, message } if is_starting_reason(reason) => {
             Finding::new(&rule::STARTING, format!("{name} is starting"))
-                .seen(state, with(reason, message))
+                .with_evidence(state_source, join_reason_message(reason, message))
         }
         ContainerState::Waiting { reason, message } => {
             let summary = format!("container {} of {name} cannot be created", container.name);
-            Finding::new(&rule::CANNOT_START, summary).seen(state, with(reason, message))
+            Finding::new(&rule::CANNOT_START, summary)
+                .with_evidence(state_source, join_reason_message(reason, message))
         }
         ContainerState::Terminated(end) if end.reason == "OOMKilled" => {
-            crash(name, Some(container), end).kubectl(&logs)
+            crash_loop_finding(name, Some(container), end).suggest_kubectl(&logs)
         }
-        ContainerState::Terminated(end) => {
-            ended(name).seen(state, describe_end(end)).kubectl(&logs)
-        }
-        ContainerState::Unreported => {
-            Finding::new(&rule::STARTING, format!("{name} is starting")).seen(state, "not reported")
-        }
-        ContainerState::Running { .. } => match scene.unknown(ordinal) {
-            Some(Why::NotRunning(what)) => ended(name).seen(format!("exec in {name}"), what),
-            _ => ended(name),
+        ContainerState::Terminated(end) => container_ended_finding(name)
+            .with_evidence(state_source, describe_end(end))
+            .suggest_kubectl(&logs),
+        ContainerState::Unreported => Finding::new(&rule::STARTING, format!("{name} is starting"))
+            .with_evidence(state_source, "not reported"),
+        ContainerState::Running { .. } => match context.server_error(ordinal) {
+            Some(Why::NotRunning(what)) => {
+                container_ended_finding(name).with_evidence(format!("exec in {name}"), what)
+            }
+            _ => container_ended_finding(name),
         },
     }
 }
 
-fn ended(name: &str) -> Finding {
+fn container_ended_finding(name: &str) -> Finding {
     Finding::new(
         &rule::CONTAINER_ENDED,
         format!("the server's container of {name} has ended"),
@@ -248,9 +301,13 @@ fn ended(name: &str) -> Finding {
 }
 
 /// The finding for a container that keeps ending, by the reason of its last end.
-fn crash(name: &str, container: Option<&Container>, end: &ContainerEnd) -> Finding {
-    let restarts = container.map_or(0, |container| container.restarts);
-    let (rule, what, action): (&'static Rule, _, _) = match end.reason.as_str() {
+fn crash_loop_finding(
+    name: &str,
+    container: Option<&Container>,
+    end: &ContainerTermination,
+) -> Finding {
+    let restarts = container.map_or(0, |container| container.restart_count);
+    let (rule, what, advice): (&'static Rule, _, _) = match end.reason.as_str() {
         "OOMKilled" => (
             &rule::OOM_LOOP,
             "is OOMKilled",
@@ -258,25 +315,29 @@ fn crash(name: &str, container: Option<&Container>, end: &ContainerEnd) -> Findi
         ),
         _ => (&rule::CRASH_LOOP, "is crash-looping", ""),
     };
+
     Finding::new(
         rule,
         format!(
-            "the server of {name} {what} (exit code {}, {restarts} restarts){action}",
+            "the server of {name} {what} (exit code {}, {restarts} restarts){advice}",
             end.exit_code
         ),
     )
-    .seen(
+    .with_evidence(
         format!("last end of the container in {name}"),
         describe_end(end),
     )
 }
 
-fn pull(container: &str, image: &str, reason: &str, message: &str) -> Finding {
+fn image_pull_finding(container: &str, image: &str, reason: &str, message: &str) -> Finding {
     Finding::new(
         &rule::IMAGE_PULL,
         format!("the image {image} of {container} cannot be pulled"),
     )
-    .seen(format!("state of {container}"), with(reason, message))
+    .with_evidence(
+        format!("state of {container}"),
+        join_reason_message(reason, message),
+    )
 }
 
 fn is_pull_problem(reason: &str) -> bool {
@@ -290,39 +351,51 @@ fn is_pull_problem(reason: &str) -> bool {
     .contains(&reason)
 }
 
-fn is_start(reason: &str) -> bool {
+fn is_starting_reason(reason: &str) -> bool {
     ["ContainerCreating", "PodInitializing"].contains(&reason)
 }
 
-/// The last end of a container that runs now, and that has ended twice or more, the last time within ten minutes.
-fn crash_loop_end(container: &Container, taken: Timestamp) -> Option<&ContainerEnd> {
-    let recent = |end: &&ContainerEnd| {
-        end.exit_code != 0 && end.at.is_some_and(|at| seconds(taken, at) < LONG_START)
+/// The last end of a running container, if it is crash-looping: it has restarted at least twice,
+/// and a short run failed within the last ten minutes.
+fn crash_loop_end(container: &Container, taken: Timestamp) -> Option<&ContainerTermination> {
+    let is_recent_failure = |end: &&ContainerTermination| {
+        end.exit_code != 0
+            && end
+                .finished_at
+                .is_some_and(|at| seconds_since(taken, at) < LONG_START_SECS)
     };
     // A server that ran for long and was killed once more does not crash in a loop.
-    let soon = |end: &&ContainerEnd| {
-        end.started
-            .zip(end.at)
-            .is_some_and(|(started, at)| seconds(at, started) < SHORT_RUN)
+    let was_short_run = |end: &&ContainerTermination| {
+        end.started_at
+            .zip(end.finished_at)
+            .is_some_and(|(started, at)| seconds_since(at, started) < FAILED_START_SECS)
     };
+
     container
-        .last_end
+        .last_termination
         .as_ref()
-        .filter(recent)
-        .filter(soon)
-        .filter(|_| container.restarts >= 2)
+        .filter(is_recent_failure)
+        .filter(was_short_run)
+        .filter(|_| container.restart_count >= 2)
 }
 
-/// How the last run of a running server ended.
-pub(super) fn last_end(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
-    let (taken, name) = (scene.seen.taken, &pod.name);
-    let container = scene
-        .database(ordinal)
-        .filter(|_| scene.standing(ordinal) == Standing::Up)?;
-    let end = container.last_end.as_ref()?;
-    let at = end.at?;
-    let ago = before(taken, at);
-    let (rule, summary) = match seconds(taken, at) {
+/// The finding that a running server was OOMKilled within the last day, or restarted within the
+/// last hour.
+pub(super) fn check_recent_restart(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    pod: &Pod,
+) -> Option<Finding> {
+    let taken = context.snapshot.taken_at;
+    let name = &pod.name;
+    let container = context
+        .database_container(ordinal)
+        .filter(|_| context.availability(ordinal) == ServerAvailability::Responding)?;
+    let end = container.last_termination.as_ref()?;
+    let at = end.finished_at?;
+    let ago = format_age(taken, at);
+
+    let (rule, summary) = match seconds_since(taken, at) {
         age if end.reason == "OOMKilled" && age < 86_400 => (
             &rule::OOM_KILLED,
             format!("the server of {name} was OOMKilled {ago} ago"),
@@ -333,91 +406,104 @@ pub(super) fn last_end(scene: &Scene, ordinal: Ordinal, pod: &Pod) -> Option<Fin
         ),
         _ => return None,
     };
+
     Some(
         Finding::new(rule, summary)
-            .seen(
+            .with_evidence(
                 format!("last end of the container in {name}"),
                 describe_end(end),
             )
-            .seen(
+            .with_evidence(
                 format!("restarts of the container in {name}"),
-                container.restarts,
+                container.restart_count,
             )
-            .kubectl(&format!(
+            .suggest_kubectl(&format!(
                 "logs {name} -c {} --previous --tail=50",
                 container.name
             ))
-            .about([name]),
+            .with_pods([name]),
     )
 }
 
-/// Where readiness and the server disagree.
-pub(super) fn readiness(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let pods = || scene.pods().filter(|(_, pod)| pod.deletion.is_none());
-    let unready =
-        pods().filter(|(ordinal, pod)| !pod.ready && scene.serves(*ordinal) == Some(true));
+/// Findings for pods whose readiness disagrees with the state of their server.
+pub(super) fn readiness_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let pods = || {
+        context
+            .pods()
+            .filter(|(_, pod)| pod.deletion_timestamp.is_none())
+    };
+    let unready = pods().filter(|(ordinal, pod)| {
+        !pod.is_ready && context.can_serve_clients(*ordinal) == Some(true)
+    });
     for (ordinal, pod) in unready {
-        let settled = age(scene, ordinal).is_some_and(|age| age > STUCK);
-        if settled {
-            found.push(
+        let is_overdue =
+            container_age_secs(context, ordinal).is_some_and(|age| age > KUBELET_TOLERANCE_SECS);
+        if is_overdue {
+            findings.push(
                 Finding::new(
-                    &rule::NOT_READY_SERVES,
+                    &rule::HEALTHY_BUT_NOT_READY,
                     format!("{} is not Ready, although its server is healthy", pod.name),
                 )
-                .seen(format!("condition Ready of pod/{}", pod.name), "False")
-                .kubectl(&format!("describe pod {}", pod.name))
-                .about([&pod.name]),
+                .with_evidence(format!("condition Ready of pod/{}", pod.name), "False")
+                .suggest_kubectl(&format!("describe pod {}", pod.name))
+                .with_pods([&pod.name]),
             );
         }
     }
-    let dead: Vec<&String> = pods()
-        .filter(|(ordinal, pod)| pod.ready && scene.serves(*ordinal) == Some(false))
+
+    let not_serving: Vec<&String> = pods()
+        .filter(|(ordinal, pod)| pod.is_ready && context.can_serve_clients(*ordinal) == Some(false))
         .map(|(_, pod)| &pod.name)
         .collect();
-    if !dead.is_empty() {
-        let names = list(&dead);
-        let (is, server) = (
-            verb(&dead, "is", "are"),
-            verb(&dead, "its server does", "their servers do"),
-        );
+    if !not_serving.is_empty() {
+        let names = join_with_and(&not_serving);
+        let is = singular_or_plural(&not_serving, "is", "are");
+        let server = singular_or_plural(&not_serving, "its server does", "their servers do");
         let mut finding = Finding::new(
             &rule::READY_DOES_NOT_SERVE,
             format!("{names} {is} Ready, although {server} not serve clients"),
         );
-        for pod in &dead {
-            finding = finding.seen(format!("condition Ready of pod/{pod}"), "True");
+        for pod in &not_serving {
+            finding = finding.with_evidence(format!("condition Ready of pod/{pod}"), "True");
         }
-        found.push(finding.about(dead));
+        findings.push(finding.with_pods(not_serving));
     }
-    found
+
+    findings
 }
 
 /// Seconds since the database container was started.
-pub(in crate::decide::verdict) fn age(scene: &Scene, ordinal: Ordinal) -> Option<i64> {
-    scene
-        .database(ordinal)
-        .and_then(since)
-        .map(|since| seconds(scene.seen.taken, since))
+pub(in crate::decide::verdict) fn container_age_secs(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+) -> Option<i64> {
+    context
+        .database_container(ordinal)
+        .and_then(running_since)
+        .map(|since| seconds_since(context.snapshot.taken_at, since))
 }
 
-fn since(container: &Container) -> Option<Timestamp> {
+fn running_since(container: &Container) -> Option<Timestamp> {
     match container.state {
         ContainerState::Running { since } => since,
         _ => None,
     }
 }
 
-fn describe_end(end: &ContainerEnd) -> String {
+fn describe_end(end: &ContainerTermination) -> String {
     let signal = end
         .signal
         .map(|signal| format!(", signal {signal}"))
         .unwrap_or_default();
-    let at = end.at.map(|at| format!(" at {at}")).unwrap_or_default();
+    let at = end
+        .finished_at
+        .map(|at| format!(" at {at}"))
+        .unwrap_or_default();
     format!("exit code {}{signal} ({}){at}", end.exit_code, end.reason)
 }
 
-fn with(reason: &str, message: &str) -> String {
+fn join_reason_message(reason: &str, message: &str) -> String {
     if message.is_empty() {
         reason.to_owned()
     } else {

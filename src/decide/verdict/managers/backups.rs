@@ -1,169 +1,211 @@
-//! Backups, by the operator's objects and their jobs.
+//! Findings about backups, from the operator's objects and their jobs.
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::backup as rule;
-use crate::decide::verdict::kubernetes::before;
-use crate::decide::verdict::scene::Scene;
+use crate::decide::verdict::context::VerdictContext;
+use crate::decide::verdict::kubernetes::format_age;
 use crate::model::manager::Operator;
 use crate::model::operator::{OperatorBackup, OperatorView};
 
-use super::object;
+use super::mariadb_ref;
 
-pub(super) fn findings(scene: &Scene, operator: &Operator) -> Vec<Finding> {
+pub(super) fn backup_findings(context: &VerdictContext, operator: &Operator) -> Vec<Finding> {
     let Ok(backups) = operator.backups.known() else {
         return Vec::new();
     };
     if backups.is_empty() {
         let summary = "no Backup and no PhysicalBackup names this cluster";
         return vec![
-            Finding::new(&rule::NONE, summary)
-                .seen(format!("backups of {}", object(operator)), "none"),
+            Finding::new(&rule::NO_BACKUPS, summary)
+                .with_evidence(format!("backups of {}", mariadb_ref(operator)), "none"),
         ];
     }
-    // A suspended one is a template, or is intentionally off.
-    let active = backups.iter().filter(|backup| !backup.suspended);
+
+    // A suspended backup is a template, or is intentionally off.
+    let active = backups.iter().filter(|backup| !backup.is_suspended);
     let check = |backup| {
         [
-            failed(scene, operator, backup),
-            waits(operator, backup),
-            late(scene, operator, backup),
+            check_backup_failed(context, operator, backup),
+            check_backup_waiting(operator, backup),
+            check_backup_late(context, operator, backup),
         ]
     };
-    let complete = backups
+    let falsely_complete = backups
         .iter()
-        .filter_map(|backup| shown_complete(operator, backup));
-    active.flat_map(check).flatten().chain(complete).collect()
+        .filter_map(|backup| check_falsely_complete(operator, backup));
+    active
+        .flat_map(check)
+        .flatten()
+        .chain(falsely_complete)
+        .collect()
 }
 
-fn name(backup: &OperatorBackup) -> String {
-    format!("{} {}", backup.kind.name(), backup.name)
+fn backup_label(backup: &OperatorBackup) -> String {
+    format!("{} {}", backup.kind.kind_name(), backup.name)
 }
 
-fn describe(operator: &Operator, backup: &OperatorBackup) -> String {
+fn describe_backup_arguments(operator: &Operator, backup: &OperatorBackup) -> String {
     format!(
         "describe {}.{} {}",
-        backup.kind.resource(),
+        backup.kind.resource_name(),
         operator.group.name(),
         backup.name
     )
 }
 
-/// When it last succeeded, in words.
-fn last(scene: &Scene, backup: &OperatorBackup) -> String {
+/// When the backup last succeeded, such as `5 h ago`.
+fn describe_last_success(context: &VerdictContext, backup: &OperatorBackup) -> String {
     backup.last_success().map_or_else(
         || "none known".to_owned(),
-        |at| format!("{} ago", before(scene.seen.taken, at)),
+        |at| format!("{} ago", format_age(context.snapshot.taken_at, at)),
     )
 }
 
-fn with_condition(finding: Finding, backup: &OperatorBackup) -> Finding {
-    match &backup.complete {
-        Some(complete) => finding.seen(format!("condition Complete of {}", name(backup)), complete),
+fn with_complete_condition(finding: Finding, backup: &OperatorBackup) -> Finding {
+    match &backup.complete_condition {
+        Some(complete) => finding.with_evidence(
+            format!("condition Complete of {}", backup_label(backup)),
+            complete,
+        ),
         None => finding,
     }
 }
 
-fn failed(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
+fn check_backup_failed(
+    context: &VerdictContext,
+    operator: &Operator,
+    backup: &OperatorBackup,
+) -> Option<Finding> {
     let (at, why) = backup.last_failure()?;
     let ago = at
-        .map(|at| format!(" {} ago", before(scene.seen.taken, at)))
+        .map(|at| format!(" {} ago", format_age(context.snapshot.taken_at, at)))
         .unwrap_or_default();
+
     let finding = Finding::new(
         &rule::FAILED,
         format!(
             "{} failed{ago}; its last success: {}",
-            name(backup),
-            last(scene, backup)
+            backup_label(backup),
+            describe_last_success(context, backup)
         ),
     )
-    .seen(format!("newest run of {}", name(backup)), why);
-    Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
+    .with_evidence(format!("newest run of {}", backup_label(backup)), why);
+    Some(
+        with_complete_condition(finding, backup)
+            .suggest_kubectl(&describe_backup_arguments(operator, backup)),
+    )
 }
 
-fn shown_complete(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
+fn check_falsely_complete(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     let complete = backup
-        .complete
+        .complete_condition
         .as_ref()
-        .filter(|complete| complete.holds == Some(true))?;
-    if !complete.says_failed() && backup.last_failure().is_none() {
+        .filter(|complete| complete.status == Some(true))?;
+    if !complete.reports_failure() && backup.last_failure().is_none() {
         return None;
     }
+
     let finding = Finding::new(
-        &rule::SHOWN_COMPLETE,
-        format!("{} is shown as complete although it failed", name(backup)),
+        &rule::FAILED_SHOWN_COMPLETE,
+        format!(
+            "{} is shown as complete although it failed",
+            backup_label(backup)
+        ),
     )
-    .seen(format!("condition Complete of {}", name(backup)), complete);
-    Some(finding.kubectl(&describe(operator, backup)))
+    .with_evidence(
+        format!("condition Complete of {}", backup_label(backup)),
+        complete,
+    );
+    Some(finding.suggest_kubectl(&describe_backup_arguments(operator, backup)))
 }
 
-fn waits(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
+fn check_backup_waiting(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     backup
-        .complete
+        .complete_condition
         .as_ref()
-        .filter(|complete| complete.waits_for_ready())?;
+        .filter(|complete| complete.is_waiting_for_cluster())?;
+
     let finding = Finding::new(
-        &rule::WAITS,
+        &rule::WAITS_FOR_READY,
         format!(
             "{} waits: for the operator, the cluster is not Ready",
-            name(backup)
+            backup_label(backup)
         ),
     );
-    Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
+    Some(
+        with_complete_condition(finding, backup)
+            .suggest_kubectl(&describe_backup_arguments(operator, backup)),
+    )
 }
 
-/// Scheduled, and without a success for more than two intervals.
-fn late(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
-    if !backup.is_late(scene.seen.taken) {
+/// The finding for a scheduled backup that has not succeeded for more than two intervals.
+fn check_backup_late(
+    context: &VerdictContext,
+    operator: &Operator,
+    backup: &OperatorBackup,
+) -> Option<Finding> {
+    if !backup.is_overdue_at(context.snapshot.taken_at) {
         return None;
     }
+
     let finding = Finding::new(
         &rule::LATE,
         format!(
             "{} is late; its last success: {}",
-            name(backup),
-            last(scene, backup)
+            backup_label(backup),
+            describe_last_success(context, backup)
         ),
     )
-    .seen(
-        format!("spec.schedule.cron of {}", name(backup)),
+    .with_evidence(
+        format!("spec.schedule.cron of {}", backup_label(backup)),
         backup.schedule.as_deref().unwrap_or_default(),
     );
-    Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
+    Some(
+        with_complete_condition(finding, backup)
+            .suggest_kubectl(&describe_backup_arguments(operator, backup)),
+    )
 }
 
-/// The operator's binary log archive ends with a transaction that the primary has not reached.
-pub(super) fn archive_ahead(
-    scene: &Scene,
+/// The finding that the operator's binary log archive ends with a transaction that the primary has
+/// not reached.
+pub(super) fn check_archive_ahead(
+    context: &VerdictContext,
     operator: &Operator,
     view: &OperatorView,
 ) -> Option<Finding> {
     let archive = view.spec.binary_log_archive.as_ref()?;
-    let archived = view.status.last_archived?;
+    let archived = view.status.last_archived_gtid?;
     let primary = view.status.current_primary_index?;
-    let server = scene.seen.members.get(&primary)?.server.known().ok()?;
+    let server = context
+        .snapshot
+        .members
+        .get(&primary)?
+        .server
+        .known()
+        .ok()?;
     let reached = server.gtid.binlog_pos.0.get(&archived.domain);
     if reached.is_some_and(|reached| reached.sequence >= archived.sequence) {
         return None;
     }
 
-    let pod = scene.pod_name(primary);
+    let pod = context.pod_name(primary);
     let summary = format!(
         "the binary logs of {pod} are not archived: PointInTimeRecovery {archive} ends with a transaction of an earlier history"
     );
     Some(
         Finding::new(&rule::ARCHIVE_AHEAD, summary)
-            .seen(
+            .with_evidence(
                 format!(
                     "status.pointInTimeRecovery.lastArchivedGtid of {}",
-                    object(operator)
+                    mariadb_ref(operator)
                 ),
                 archived,
             )
-            .seen(
+            .with_evidence(
                 format!("gtid_binlog_pos of {pod}"),
                 reached.map_or_else(|| "empty".to_owned(), ToString::to_string),
             )
-            .kubectl(&format!(
+            .suggest_kubectl(&format!(
                 "describe pointintimerecoveries.{} {archive}",
                 operator.group.name()
             )),

@@ -1,74 +1,89 @@
-//! Certificates of the servers, by the operator's object and by the files in the containers.
+//! Findings about the certificates of the servers, from the operator's object and from the files in
+//! the containers.
 
 use jiff::Timestamp;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
-use crate::decide::verdict::kubernetes::before;
-use crate::decide::verdict::scene::Scene;
+use crate::decide::verdict::context::VerdictContext;
+use crate::decide::verdict::kubernetes::format_age;
 
-use super::Eye;
+use super::OperatorContext;
 
-/// Seconds before the end of a certificate from which it should have been renewed.
-const RENEWAL: i64 = 14 * 86_400;
+/// A certificate should have been renewed this many seconds before it expires.
+const RENEWAL_MARGIN_SECS: i64 = 14 * 86_400;
 
-/// That of the operator's object.
-pub(super) fn of_operator(eye: &Eye) -> Option<Finding> {
-    let end = eye.view.status.server_certificate_ends?;
-    let finding = ending(eye.scene, end, RENEWAL, "the servers' certificate")?;
+/// Checks the expiry of the server certificate that the `MariaDB` object reports.
+pub(super) fn check_operator_certificate(context: &OperatorContext) -> Option<Finding> {
+    let expires_at = context.view.status.server_certificate_not_after?;
+    let finding = check_expiry(
+        context.cluster,
+        expires_at,
+        RENEWAL_MARGIN_SECS,
+        "the servers' certificate",
+    )?;
     Some(
         finding
-            .seen(
-                format!("status.tls.serverCert.notAfter of {}", eye.object()),
-                end,
+            .with_evidence(
+                format!("status.tls.serverCert.notAfter of {}", context.object_ref()),
+                expires_at,
             )
-            .kubectl(&eye.describe()),
+            .suggest_kubectl(&context.describe_arguments()),
     )
 }
 
-/// Those in the configuration of the servers, from any issuer.
-pub(super) fn of_servers(scene: &Scene) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for (ordinal, pod) in scene.pods() {
-        let Some(certificate) = scene
+/// Checks the expiry of the certificates that the servers are configured with, from any issuer.
+pub(super) fn server_certificate_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (ordinal, pod) in context.pods() {
+        let Some(certificate) = context
             .files(ordinal)
             .and_then(|files| files.certificate.as_ref())
         else {
             continue;
         };
+
         // A certificate with a validity of days is renewed within days.
-        let life = certificate
-            .ends
-            .duration_since(certificate.starts)
+        let validity_secs = certificate
+            .not_after
+            .duration_since(certificate.not_before)
             .as_secs();
-        let finding = ending(
-            scene,
-            certificate.ends,
-            RENEWAL.min(life / 3),
+        let finding = check_expiry(
+            context,
+            certificate.not_after,
+            RENEWAL_MARGIN_SECS.min(validity_secs / 3),
             &format!("the certificate of {}", pod.name),
         );
-        found.extend(finding.map(|finding| {
+        if let Some(finding) = finding {
             let file = format!("notAfter of {} in {}", certificate.path, pod.name);
-            finding
-                .seen(file, certificate.ends)
-                .kubectl(&format!("describe pod {}", pod.name))
-                .about([&pod.name])
-        }));
+            findings.push(
+                finding
+                    .with_evidence(file, certificate.not_after)
+                    .suggest_kubectl(&format!("describe pod {}", pod.name))
+                    .with_pods([&pod.name]),
+            );
+        }
     }
-    found
+
+    findings
 }
 
-/// A certificate that expires in less than `near` seconds, or has expired.
-fn ending(scene: &Scene, end: Timestamp, near: i64, whose: &str) -> Option<Finding> {
-    let taken = scene.seen.taken;
-    match end.duration_since(taken).as_secs() {
+/// The finding for a certificate that has expired, or expires in less than `margin_secs` seconds.
+fn check_expiry(
+    context: &VerdictContext,
+    expires_at: Timestamp,
+    margin_secs: i64,
+    subject: &str,
+) -> Option<Finding> {
+    let taken = context.snapshot.taken_at;
+    match expires_at.duration_since(taken).as_secs() {
         ..=0 => Some(Finding::new(
-            &rule::CERTIFICATE_ENDED,
-            format!("{whose} expired {} ago", before(taken, end)),
+            &rule::CERTIFICATE_EXPIRED,
+            format!("{subject} expired {} ago", format_age(taken, expires_at)),
         )),
-        left if left < near => Some(Finding::new(
-            &rule::CERTIFICATE_ENDS,
-            format!("{whose} expires in {} days", left / 86_400),
+        remaining_secs if remaining_secs < margin_secs => Some(Finding::new(
+            &rule::CERTIFICATE_EXPIRING,
+            format!("{subject} expires in {} days", remaining_secs / 86_400),
         )),
         _ => None,
     }

@@ -10,43 +10,46 @@ use crate::decide::rules::managers as rule;
 use crate::model::manager::Operator;
 use crate::model::operator::{Condition, OperatorView};
 
-use crate::decide::verdict::scene::Scene;
+use crate::decide::verdict::context::VerdictContext;
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let mut found: Vec<Finding> = primary::labels(scene).into_iter().collect();
-    found.extend(certificates::of_servers(scene));
-    let Some(operator) = scene.seen.objects.manager.operator() else {
-        return found;
+pub(super) fn manager_findings(context: &VerdictContext) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = primary::check_role_labels(context).into_iter().collect();
+    findings.extend(certificates::server_certificate_findings(context));
+
+    let Some(operator) = context.snapshot.objects.manager.operator() else {
+        return findings;
     };
-    found.extend(backups::findings(scene, operator));
-    found.extend(operator::claims(scene));
-    if let Some(view) = scene.seen.objects.manager.view() {
-        let eye = Eye {
-            scene,
+
+    findings.extend(backups::backup_findings(context, operator));
+    findings.extend(operator::leftover_claim_findings(context));
+    if let Some(view) = context.snapshot.objects.manager.operator_view() {
+        let operator_context = OperatorContext {
+            cluster: context,
             operator,
             view,
         };
-        found.extend(operator::findings(&eye));
-        found.extend(primary::findings(&eye));
-        found.extend(backups::archive_ahead(scene, operator, view));
+        findings.extend(operator::operator_findings(&operator_context));
+        findings.extend(primary::primary_findings(&operator_context));
+        findings.extend(backups::check_archive_ahead(context, operator, view));
     }
-    found
+
+    findings
 }
 
-/// The operator's object beside the scene.
-struct Eye<'a> {
-    scene: &'a Scene<'a>,
+/// A cluster together with the `MariaDB` object that manages it.
+struct OperatorContext<'a> {
+    cluster: &'a VerdictContext<'a>,
     operator: &'a Operator,
     view: &'a OperatorView,
 }
 
-impl Eye<'_> {
-    /// The object as `kubectl` names it.
-    fn object(&self) -> String {
-        object(self.operator)
+impl OperatorContext<'_> {
+    /// The `MariaDB` object as `kubectl` names it: `mariadb/NAME`.
+    fn object_ref(&self) -> String {
+        mariadb_ref(self.operator)
     }
 
-    fn describe(&self) -> String {
+    fn describe_arguments(&self) -> String {
         format!(
             "describe mariadbs.{} {}",
             self.operator.group.name(),
@@ -54,64 +57,78 @@ impl Eye<'_> {
         )
     }
 
-    /// Adds a condition as evidence.
-    fn with(&self, finding: Finding, name: &str) -> Finding {
+    /// Adds the condition of this name as evidence, if the object has it.
+    fn with_condition(&self, finding: Finding, name: &str) -> Finding {
         match self.view.status.condition(name) {
-            Some(condition) => {
-                finding.seen(format!("condition {name} of {}", self.object()), condition)
-            }
+            Some(condition) => finding.with_evidence(
+                format!("condition {name} of {}", self.object_ref()),
+                condition,
+            ),
             None => finding,
         }
     }
 
     /// Seconds since the last change of a condition.
-    fn age(&self, condition: &Condition) -> Option<i64> {
-        condition
-            .since
-            .map(|since| self.scene.seen.taken.duration_since(since).as_secs())
+    fn condition_age_secs(&self, condition: &Condition) -> Option<i64> {
+        condition.since.map(|since| {
+            self.cluster
+                .snapshot
+                .taken_at
+                .duration_since(since)
+                .as_secs()
+        })
     }
 }
 
-fn object(operator: &Operator) -> String {
+fn mariadb_ref(operator: &Operator) -> String {
     format!("mariadb/{}", operator.name)
 }
 
-/// Ready is True, although the servers show an error. Called after all other findings.
-pub(super) fn ready_lies(scene: &Scene, found: &[Finding]) -> Option<Finding> {
-    let operator = scene
-        .seen
+/// The finding that the condition Ready is True although the servers show an error. It is checked
+/// after all other findings.
+pub(super) fn check_misleading_ready(
+    context: &VerdictContext,
+    findings: &[Finding],
+) -> Option<Finding> {
+    let operator = context
+        .snapshot
         .objects
         .manager
         .operator()
-        .filter(|operator| operator.owns)?;
+        .filter(|operator| operator.owns_stateful_set)?;
     let view = operator.view.known().ok()?;
     let ready = view
         .status
         .condition("Ready")
-        .filter(|ready| ready.holds == Some(true))?;
-    // By the servers and their files: Galera and replication.
-    let shown_by_servers = |finding: &&Finding| {
+        .filter(|ready| ready.status == Some(true))?;
+
+    // Galera and replication errors come from the servers and their files.
+    let is_server_error = |finding: &&Finding| {
         finding.rule.severity == Severity::Error
             && (finding.rule.code.starts_with("MDB2") || finding.rule.code.starts_with("MDB3"))
     };
-    let codes: Vec<&str> = found
+    let codes: Vec<&str> = findings
         .iter()
-        .filter(shown_by_servers)
+        .filter(is_server_error)
         .map(|finding| finding.rule.code)
         .collect();
     if codes.is_empty() {
         return None;
     }
+
     let mut finding = Finding::new(
-        &rule::READY_LIES,
+        &rule::MISLEADING_READY,
         "the operator shows Ready, although the servers have errors",
     )
-    .seen(format!("condition Ready of {}", object(operator)), ready);
+    .with_evidence(
+        format!("condition Ready of {}", mariadb_ref(operator)),
+        ready,
+    );
     if let Some(galera) = view.status.condition("GaleraReady") {
-        finding = finding.seen(
-            format!("condition GaleraReady of {}", object(operator)),
+        finding = finding.with_evidence(
+            format!("condition GaleraReady of {}", mariadb_ref(operator)),
             galera,
         );
     }
-    Some(finding.seen("errors found", codes.join(", ")))
+    Some(finding.with_evidence("errors found", codes.join(", ")))
 }

@@ -2,70 +2,81 @@
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
-use crate::decide::verdict::scene::{Scene, list, verb};
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{Claim, UpdateStrategy};
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, Condition, Maintenance, OperatorVersion};
+use crate::model::operator::{ClusterMode, Condition, MaintenanceMode, OperatorVersion};
 
-use super::{Eye, certificates};
+use super::{OperatorContext, certificates};
 
 /// Seconds after which a failing step is reported.
-const FLICKER: i64 = 60;
+const STEP_FAILURE_GRACE_SECS: i64 = 60;
 /// Seconds after which a rollout should have replaced a pod.
-const ROLLOUT: i64 = 600;
-/// Seconds after which a scale-out of a small set should be over.
-const SCALE_OUT: i64 = 300;
-/// The condition of the binary logs' archive (26.3 and later).
-const ARCHIVED: &str = "BinlogsArchived";
-/// The first version whose recovery compares positions, and whose switchover is repaired.
-const REPAIRED: OperatorVersion = OperatorVersion::new(26, 10, 0);
+const ROLLOUT_STUCK_SECS: i64 = 600;
+/// Seconds after which the scale-out of a small cluster should be complete.
+const SCALE_OUT_STUCK_SECS: i64 = 300;
+/// The condition that reports whether binary logs are archived (mariadb-operator 26.3 and later).
+const BINLOGS_ARCHIVED_CONDITION: &str = "BinlogsArchived";
+/// The first operator version whose recovery compares positions, and whose switchover bugs are
+/// fixed.
+const FIRST_FIXED_VERSION: OperatorVersion = OperatorVersion::new(26, 10, 0);
 
-pub(super) fn findings(eye: &Eye) -> Vec<Finding> {
-    let found = [
-        suspended(eye),
-        failing(eye),
-        blocked(eye),
-        archiving(eye),
-        maintenance(eye),
-        scaling_out(eye),
-        force(eye),
-        recovering(eye),
-        updating(eye),
-        replicas(eye),
-        deleted(eye),
-        not_owned(eye),
-        starts_writable(eye),
-        old_version(eye),
-        certificates::of_operator(eye),
+pub(super) fn operator_findings(context: &OperatorContext) -> Vec<Finding> {
+    let findings = [
+        check_suspended(context),
+        check_failing_step(context),
+        check_blocked(context),
+        check_binlog_archiving(context),
+        check_maintenance(context),
+        check_stuck_scale_out(context),
+        check_forced_bootstrap(context),
+        check_recovering(context),
+        check_operator_rollout(context),
+        check_replica_count(context),
+        check_deleted(context),
+        check_ownership(context),
+        check_replicas_start_writable(context),
+        check_known_bugs(context),
+        certificates::check_operator_certificate(context),
     ];
-    found.into_iter().flatten().collect()
+    findings.into_iter().flatten().collect()
 }
 
-fn suspended(eye: &Eye) -> Option<Finding> {
-    eye.view.spec.suspended.then(|| {
-        let finding = Finding::new(
-            &rule::SUSPENDED,
-            "the operator is suspended: no failover, no recovery, no changes",
-        );
-        let finding = finding.seen(format!("spec.suspend of {}", eye.object()), true);
-        eye.with(finding, "Ready").kubectl(&eye.describe())
-    })
+fn check_suspended(context: &OperatorContext) -> Option<Finding> {
+    if !context.view.spec.is_suspended {
+        return None;
+    }
+
+    let finding = Finding::new(
+        &rule::SUSPENDED,
+        "the operator is suspended: no failover, no recovery, no changes",
+    );
+    let finding = finding.with_evidence(format!("spec.suspend of {}", context.object_ref()), true);
+    Some(
+        context
+            .with_condition(finding, "Ready")
+            .suggest_kubectl(&context.describe_arguments()),
+    )
 }
 
-/// Ready is False because a step failed.
-fn failing(eye: &Eye) -> Option<Finding> {
-    let ready = eye
+/// The finding that the condition Ready is False because a step of the operator failed.
+fn check_failing_step(context: &OperatorContext) -> Option<Finding> {
+    let ready = context
         .view
         .status
         .condition("Ready")
-        .filter(|ready| ready.holds == Some(false) && ready.reason == "Failed")?;
+        .filter(|ready| ready.status == Some(false) && ready.reason == "Failed")?;
+
     let finding = if ready.message.contains("Error reconciling Spec") {
         Finding::new(
             &rule::STOPPED,
             "the operator has stopped: it cannot reconcile its own object",
         )
-    } else if eye.age(ready).is_some_and(|age| age >= FLICKER) {
+    } else if context
+        .condition_age_secs(ready)
+        .is_some_and(|age| age >= STEP_FAILURE_GRACE_SECS)
+    {
         Finding::new(
             &rule::STEP_FAILS,
             format!("the operator fails at a step: {}", ready.message),
@@ -73,61 +84,74 @@ fn failing(eye: &Eye) -> Option<Finding> {
     } else {
         return None;
     };
-    let finding = eye.with(finding, "Ready").seen(
-        format!("spec.replicas of {}", eye.object()),
-        eye.view.spec.replicas,
+
+    let finding = context.with_condition(finding, "Ready").with_evidence(
+        format!("spec.replicas of {}", context.object_ref()),
+        context.view.spec.replicas,
     );
-    Some(finding.kubectl(&eye.describe()))
+    Some(finding.suggest_kubectl(&context.describe_arguments()))
 }
 
-fn blocked(eye: &Eye) -> Option<Finding> {
+fn check_blocked(context: &OperatorContext) -> Option<Finding> {
     let is_error = |condition: &&Condition| {
         // A sidecar archives the binary logs, independently of the other steps.
-        condition.holds == Some(false)
+        condition.status == Some(false)
             && condition.reason.ends_with("Error")
-            && condition.name != ARCHIVED
+            && condition.name != BINLOGS_ARCHIVED_CONDITION
     };
     // Ready repeats the message of another condition.
-    let condition = eye
+    let condition = context
         .view
         .status
         .conditions
         .iter()
         .filter(is_error)
         .max_by_key(|condition| condition.name != "Ready")?;
+
     let finding = Finding::new(
         &rule::BLOCKED,
         format!("the operator is blocked: {}", condition.message),
     );
-    Some(eye.with(finding, &condition.name).kubectl(&eye.describe()))
+    Some(
+        context
+            .with_condition(finding, &condition.name)
+            .suggest_kubectl(&context.describe_arguments()),
+    )
 }
 
-/// Binary logs that are not archived, as the sidecar reports. That blocks nothing else.
-fn archiving(eye: &Eye) -> Option<Finding> {
-    let archived = eye
+/// The finding that binary logs are not archived, as the sidecar reports. That blocks nothing else.
+fn check_binlog_archiving(context: &OperatorContext) -> Option<Finding> {
+    let archived = context
         .view
         .status
-        .condition(ARCHIVED)
-        .filter(|archived| archived.holds == Some(false))?;
+        .condition(BINLOGS_ARCHIVED_CONDITION)
+        .filter(|archived| archived.status == Some(false))?;
     let finding = Finding::new(
         &rule::ARCHIVE_FAILS,
         format!("binary logs are not archived: {}", archived.message),
     );
-    Some(eye.with(finding, ARCHIVED).kubectl(&eye.describe()))
+    Some(
+        context
+            .with_condition(finding, BINLOGS_ARCHIVED_CONDITION)
+            .suggest_kubectl(&context.describe_arguments()),
+    )
 }
 
-/// The operator's maintenance mode. Suspended, the operator enforces it as soon as it works again.
-fn maintenance(eye: &Eye) -> Option<Finding> {
-    let mode = eye.view.spec.maintenance?;
-    let finding = match eye.view.maintenance() {
-        Some(Maintenance { cordon: true, .. }) => Finding::new(
-            &rule::MAINTENANCE_SHUTS_OUT,
+/// The finding that the operator's maintenance mode is set. A suspended operator enforces the mode
+/// as soon as it is resumed.
+fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
+    let mode = context.view.spec.maintenance?;
+    let finding = match context.view.active_maintenance() {
+        Some(MaintenanceMode {
+            is_cordoned: true, ..
+        }) => Finding::new(
+            &rule::MAINTENANCE_BLOCKS_CLIENTS,
             "the operator's maintenance mode keeps clients from connecting",
         ),
-        Some(Maintenance {
+        Some(MaintenanceMode {
             read_only: true, ..
         }) => Finding::new(
-            &rule::MAINTENANCE_SHUTS_OUT,
+            &rule::MAINTENANCE_BLOCKS_CLIENTS,
             "the operator's maintenance mode keeps every server read-only",
         ),
         Some(_) => Finding::new(&rule::MAINTENANCE, "the operator's maintenance mode is on"),
@@ -136,39 +160,49 @@ fn maintenance(eye: &Eye) -> Option<Finding> {
             "the operator's maintenance mode is set, and begins when the operator is resumed",
         ),
     };
-    let end = r#"{"spec":{"maintenance":{"enabled":false}}}"#;
+
+    let disable_patch = r#"{"spec":{"maintenance":{"enabled":false}}}"#;
     let patch = format!(
-        "patch mariadbs.{} {} --type=merge -p {end}",
-        eye.operator.group.name(),
-        eye.operator.name
+        "patch mariadbs.{} {} --type=merge -p {disable_patch}",
+        context.operator.group.name(),
+        context.operator.name
     );
     Some(
-        eye.with(
-            finding.seen(format!("spec.maintenance of {}", eye.object()), mode),
-            "Ready",
-        )
-        .kubectl(&patch),
+        context
+            .with_condition(
+                finding.with_evidence(
+                    format!("spec.maintenance of {}", context.object_ref()),
+                    mode,
+                ),
+                "Ready",
+            )
+            .suggest_kubectl(&patch),
     )
 }
 
-/// New replicas that are not added.
-fn scaling_out(eye: &Eye) -> Option<Finding> {
-    let scaled = eye
+/// The finding that a scale-out has not added the new replicas in time.
+fn check_stuck_scale_out(context: &OperatorContext) -> Option<Finding> {
+    let scaled = context
         .view
         .status
         .condition("ScaledOut")
-        .filter(|scaled| scaled.holds == Some(false) && scaled.reason == "ScalingOut")?;
-    if eye.age(scaled).is_none_or(|age| age < SCALE_OUT) {
+        .filter(|scaled| scaled.status == Some(false) && scaled.reason == "ScalingOut")?;
+    if context
+        .condition_age_secs(scaled)
+        .is_none_or(|age| age < SCALE_OUT_STUCK_SECS)
+    {
         return None;
     }
+
     let finding = Finding::new(&rule::SCALE_OUT_HANGS, "the operator's scale-out is stuck");
-    let mut finding = eye.with(finding, "ScaledOut").seen(
-        format!("spec.replicas of {}", eye.object()),
-        eye.view.spec.replicas,
+    let mut finding = context.with_condition(finding, "ScaledOut").with_evidence(
+        format!("spec.replicas of {}", context.object_ref()),
+        context.view.spec.replicas,
     );
-    let claims = eye
-        .scene
-        .seen
+
+    let claims = context
+        .cluster
+        .snapshot
         .objects
         .claims
         .known()
@@ -177,105 +211,116 @@ fn scaling_out(eye: &Eye) -> Option<Finding> {
         .iter()
         .find(|claim| claim.name.ends_with("-pb-scaleout"))
     {
-        finding = finding.seen(format!("status.phase of pvc/{}", claim.name), &claim.phase);
+        finding =
+            finding.with_evidence(format!("status.phase of pvc/{}", claim.name), &claim.phase);
     }
-    Some(finding.kubectl(&eye.describe()))
+
+    Some(finding.suggest_kubectl(&context.describe_arguments()))
 }
 
-fn force(eye: &Eye) -> Option<Finding> {
-    let pod = eye.view.spec.force_bootstrap_in.as_ref()?;
-    let finding = if eye.view.status.denies("GaleraReady") {
+fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
+    let pod = context.view.spec.force_bootstrap_pod.as_ref()?;
+    let finding = if context.view.status.is_condition_false("GaleraReady") {
         Finding::new(
-            &rule::FORCE_WAITS,
+            &rule::FORCED_BOOTSTRAP_PENDING,
             format!("the operator bootstraps from {pod}, whatever data the other pods have"),
         )
     } else {
         Finding::new(
-            &rule::FORCE_LEFT,
+            &rule::FORCED_BOOTSTRAP_LEFT,
             format!(
                 "a forced bootstrap from {pod} is left in the object: after the next crash it loses newer rows"
             ),
         )
     };
-    let finding = finding.seen(
+
+    let finding = finding.with_evidence(
         format!(
             "spec.galera.recovery.forceClusterBootstrapInPod of {}",
-            eye.object()
+            context.object_ref()
         ),
         pod,
     );
-    let remove = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
+
+    let remove_patch = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
     let patch = format!(
-        "patch mariadbs.{} {} --type=merge -p {remove}",
-        eye.operator.group.name(),
-        eye.operator.name
+        "patch mariadbs.{} {} --type=merge -p {remove_patch}",
+        context.operator.group.name(),
+        context.operator.name
     );
     Some(
-        eye.with(finding, "GaleraReady")
-            .kubectl(&patch)
-            .about([pod]),
+        context
+            .with_condition(finding, "GaleraReady")
+            .suggest_kubectl(&patch)
+            .with_pods([pod]),
     )
 }
 
-fn recovering(eye: &Eye) -> Option<Finding> {
-    if !eye.view.status.denies("GaleraReady") {
+fn check_recovering(context: &OperatorContext) -> Option<Finding> {
+    if !context.view.status.is_condition_false("GaleraReady") {
         return None;
     }
-    let recovery = eye.view.status.recovery.as_ref();
+
+    let recovery = context.view.status.recovery.as_ref();
     let phase = match recovery {
         None => "it has read no state file yet".to_owned(),
-        Some(recovery) => match (&recovery.bootstrap_pod, recovery.pods_restarted) {
+        Some(recovery) => match (&recovery.bootstrap_pod, recovery.has_restarted_pods) {
             (Some(pod), true) => format!(
                 "{pod} was bootstrapped and the others restarted: it waits until all are Ready"
             ),
             (Some(pod), false) => format!("it bootstraps {pod} and restarts the others"),
             (None, _) => format!(
                 "it has read {} state files and recovered {} positions, of {} pods",
-                recovery.states.len(),
-                recovery.recovered.len(),
-                eye.view.spec.replicas
+                recovery.grastates.len(),
+                recovery.recovered_positions.len(),
+                context.view.spec.replicas
             ),
         },
     };
+
     let finding = Finding::new(
         &rule::RECOVERING,
         format!("the operator is recovering the cluster: {phase}"),
     );
-    let mut finding = eye.with(finding, "GaleraReady");
-    for (pod, state) in recovery.into_iter().flat_map(|recovery| &recovery.states) {
+    let mut finding = context.with_condition(finding, "GaleraReady");
+    for (pod, state) in recovery
+        .into_iter()
+        .flat_map(|recovery| &recovery.grastates)
+    {
         let safe = u8::from(state.safe_to_bootstrap);
-        finding = finding.seen(
+        finding = finding.with_evidence(
             format!("state of {pod} as the operator read it"),
             format!("{}, safe_to_bootstrap {safe}", state.position),
         );
     }
     for (pod, position) in recovery
         .into_iter()
-        .flat_map(|recovery| &recovery.recovered)
+        .flat_map(|recovery| &recovery.recovered_positions)
     {
-        finding = finding.seen(
+        finding = finding.with_evidence(
             format!("position of {pod} as the operator recovered it"),
             position,
         );
     }
-    Some(finding.kubectl(&eye.describe()))
+
+    Some(finding.suggest_kubectl(&context.describe_arguments()))
 }
 
-/// A rollout that the operator has not finished, or that is held.
-fn updating(eye: &Eye) -> Option<Finding> {
-    let updated = eye
+/// The finding for a rollout of the operator that is stuck or held.
+fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
+    let updated = context
         .view
         .status
         .condition("Updated")
-        .filter(|updated| updated.holds == Some(false))?;
-    let set = &eye.scene.seen.objects.stateful_set;
-    let strategy = eye
+        .filter(|updated| updated.status == Some(false))?;
+    let set = &context.cluster.snapshot.objects.stateful_set;
+    let strategy = context
         .view
         .spec
         .update_strategy
         .as_deref()
         .unwrap_or("ReplicasFirstPrimaryLast");
-    let held = match strategy {
+    let is_paused = match strategy {
         "OnDelete" => true,
         "RollingUpdate" => matches!(
             set.update_strategy,
@@ -283,127 +328,150 @@ fn updating(eye: &Eye) -> Option<Finding> {
         ),
         _ => false,
     };
-    let finding = if held {
+
+    let finding = if is_paused {
         Finding::new(
             &rule::UPDATE_PAUSED,
             "a rollout is held halfway: meanwhile the operator makes no backups and rebuilds no replica",
         )
     } else if strategy == "ReplicasFirstPrimaryLast"
-        && eye.age(updated).is_some_and(|age| age > ROLLOUT)
+        && context
+            .condition_age_secs(updated)
+            .is_some_and(|age| age > ROLLOUT_STUCK_SECS)
     {
         Finding::new(&rule::ROLLOUT_STUCK, "the operator's rollout is stuck")
     } else {
         return None;
     };
-    let finding = finding.seen(
-        format!("spec.updateStrategy.type of {}", eye.object()),
+
+    let finding = finding.with_evidence(
+        format!("spec.updateStrategy.type of {}", context.object_ref()),
         strategy,
     );
-    let mut finding = eye.with(eye.with(finding, "Updated"), "Ready");
+    let mut finding = context.with_condition(context.with_condition(finding, "Updated"), "Ready");
     if let UpdateStrategy::RollingUpdate { partition } = set.update_strategy {
-        finding = finding.seen(format!("partition of statefulset/{}", set.name), partition);
+        finding =
+            finding.with_evidence(format!("partition of statefulset/{}", set.name), partition);
     }
-    Some(finding.kubectl(&eye.describe()))
+    Some(finding.suggest_kubectl(&context.describe_arguments()))
 }
 
-fn replicas(eye: &Eye) -> Option<Finding> {
-    let (told, set) = (eye.view.spec.replicas, &eye.scene.seen.objects.stateful_set);
-    if told == set.replicas || eye.view.status.denies("ScaledOut") {
+fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
+    let declared = context.view.spec.replicas;
+    let set = &context.cluster.snapshot.objects.stateful_set;
+    if declared == set.replicas || context.view.status.is_condition_false("ScaledOut") {
         return None;
     }
+
     let summary = format!(
-        "the MariaDB object has {told} replicas, but the StatefulSet has {}",
+        "the MariaDB object has {declared} replicas, but the StatefulSet has {}",
         set.replicas
     );
     let finding = Finding::new(&rule::REPLICAS_DIFFER, summary)
-        .seen(format!("spec.replicas of {}", eye.object()), told)
-        .seen(
+        .with_evidence(
+            format!("spec.replicas of {}", context.object_ref()),
+            declared,
+        )
+        .with_evidence(
             format!("spec.replicas of statefulset/{}", set.name),
             set.replicas,
         );
-    let finding = match eye.view.spec.update_strategy.as_deref() {
-        Some("Never") => finding.seen(
-            format!("spec.updateStrategy.type of {}", eye.object()),
+
+    let finding = match context.view.spec.update_strategy.as_deref() {
+        Some("Never") => finding.with_evidence(
+            format!("spec.updateStrategy.type of {}", context.object_ref()),
             "Never",
         ),
         _ => finding,
     };
-    Some(eye.with(finding, "Ready").kubectl(&eye.describe()))
-}
-
-fn deleted(eye: &Eye) -> Option<Finding> {
-    let at = eye.view.deletion?;
-    let finding = Finding::new(
-        &rule::DELETED,
-        format!("MariaDB {} is being deleted", eye.view.name),
-    );
     Some(
-        finding
-            .seen(
-                format!("metadata.deletionTimestamp of {}", eye.object()),
-                at,
-            )
-            .kubectl(&eye.describe()),
+        context
+            .with_condition(finding, "Ready")
+            .suggest_kubectl(&context.describe_arguments()),
     )
 }
 
-fn not_owned(eye: &Eye) -> Option<Finding> {
-    let set = &eye.scene.seen.objects.stateful_set;
-    if eye.operator.owns {
+fn check_deleted(context: &OperatorContext) -> Option<Finding> {
+    let deleted_at = context.view.deletion_timestamp?;
+    let finding = Finding::new(
+        &rule::DELETED,
+        format!("MariaDB {} is being deleted", context.view.name),
+    );
+    Some(
+        finding
+            .with_evidence(
+                format!("metadata.deletionTimestamp of {}", context.object_ref()),
+                deleted_at,
+            )
+            .suggest_kubectl(&context.describe_arguments()),
+    )
+}
+
+fn check_ownership(context: &OperatorContext) -> Option<Finding> {
+    let set = &context.cluster.snapshot.objects.stateful_set;
+    if context.operator.owns_stateful_set {
         return None;
     }
+
     let owner = set.owner.as_ref().map_or_else(
         || "none".to_owned(),
         |owner| format!("{}/{} {}", owner.kind, owner.name, owner.uid),
     );
     let summary = format!(
         "MariaDB {} exists, but does not own the StatefulSet of its name",
-        eye.view.name
+        context.view.name
     );
     let finding = Finding::new(&rule::NOT_OWNED, summary)
-        .seen(format!("owner of statefulset/{}", set.name), owner)
-        .seen(format!("uid of {}", eye.object()), &eye.view.uid);
-    Some(finding.kubectl(&eye.describe()))
+        .with_evidence(format!("owner of statefulset/{}", set.name), owner)
+        .with_evidence(
+            format!("uid of {}", context.object_ref()),
+            &context.view.uid,
+        );
+    Some(finding.suggest_kubectl(&context.describe_arguments()))
 }
 
-/// Replaces MDB343 and MDB345, which every replica of a working operator would have.
-fn starts_writable(eye: &Eye) -> Option<Finding> {
-    let replicas = eye
-        .scene
-        .up()
+/// The finding that replicas start writable. It replaces MDB343 and MDB345, which every replica of
+/// a working operator would have.
+fn check_replicas_start_writable(context: &OperatorContext) -> Option<Finding> {
+    let replicas = context
+        .cluster
+        .responding_servers()
         .filter(|(_, server)| !server.channels.is_empty());
-    let starts = |ordinal: Ordinal| {
-        eye.scene
+    let starts_read_only = |ordinal: Ordinal| {
+        context
+            .cluster
             .files(ordinal)
             .and_then(|disk| disk.starts_read_only)
     };
-    let names = eye.scene.names(
+    let names = context.cluster.pod_names(
         replicas
-            .filter(|(ordinal, _)| starts(*ordinal) == Some(false))
+            .filter(|(ordinal, _)| starts_read_only(*ordinal) == Some(false))
             .map(|(ordinal, _)| ordinal),
     );
-    if names.is_empty() || !eye.scene.is_kept_by_operator() {
+    if names.is_empty() || !context.cluster.operator_configures_replicas() {
         return None;
     }
+
     let summary = format!(
         "{} {} writable after {} start, until the operator sets read_only",
-        list(&names),
-        verb(&names, "is", "are"),
-        verb(&names, "its", "their")
+        join_with_and(&names),
+        singular_or_plural(&names, "is", "are"),
+        singular_or_plural(&names, "its", "their")
     );
     Some(
         Finding::new(&rule::STARTS_WRITABLE, summary)
-            .seen("read_only by the start options", "OFF")
-            .about(names),
+            .with_evidence("read_only by the start options", "OFF")
+            .with_pods(names),
     )
 }
 
-fn old_version(eye: &Eye) -> Option<Finding> {
-    let (version, source, image) = at_work(eye)?;
-    if version >= REPAIRED {
+fn check_known_bugs(context: &OperatorContext) -> Option<Finding> {
+    let (version, source, image) = running_operator_version(context)?;
+    if version >= FIRST_FIXED_VERSION {
         return None;
     }
-    let (rule, summary) = match eye.view.spec.mode {
+
+    let (rule, summary) = match context.view.spec.mode {
         ClusterMode::Galera => (
             &rule::RECOVERY_CHOICE,
             format!("the Galera recovery of operator {version} may choose the wrong pod"),
@@ -414,15 +482,18 @@ fn old_version(eye: &Eye) -> Option<Finding> {
         ),
         ClusterMode::Standalone => return None,
     };
-    Some(Finding::new(rule, summary).seen(source, image))
+    Some(Finding::new(rule, summary).with_evidence(source, image))
 }
 
-/// The version of the operator, its source, and the image with this version. Recovery and switchover are done by the operator
-/// itself, which may be newer than its agents in the pods.
-fn at_work<'a>(eye: &Eye<'a>) -> Option<(OperatorVersion, String, &'a str)> {
+/// The version of the operator, where it was read, and the image that has it. The operator's
+/// Deployment is preferred: it performs recovery and switchover, and may be newer than its agents
+/// in the pods.
+fn running_operator_version<'a>(
+    context: &OperatorContext<'a>,
+) -> Option<(OperatorVersion, String, &'a str)> {
     if let (Fact::Known(version), Ok([first, ..])) = (
-        eye.operator.version(),
-        eye.operator.deployments.known().map(Vec::as_slice),
+        context.operator.version(),
+        context.operator.deployments.known().map(Vec::as_slice),
     ) {
         return Some((
             version,
@@ -430,61 +501,82 @@ fn at_work<'a>(eye: &Eye<'a>) -> Option<(OperatorVersion, String, &'a str)> {
             &first.image,
         ));
     }
-    let image = eye.view.spec.data_plane_image.as_deref()?;
+
+    let image = context.view.spec.data_plane_image.as_deref()?;
     Some((
-        eye.view.data_plane()?,
+        context.view.data_plane_version()?,
         "image of the operator's agent in the pods".to_owned(),
         image,
     ))
 }
 
-/// PVCs that scale-ins and scale-outs have left.
-pub(super) fn claims(scene: &Scene) -> Vec<Finding> {
+/// Findings for PVCs that scale-ins and scale-outs have left.
+pub(super) fn leftover_claim_findings(context: &VerdictContext) -> Vec<Finding> {
     let (Ok(claims), set) = (
-        scene.seen.objects.claims.known(),
-        &scene.seen.objects.stateful_set,
+        context.snapshot.objects.claims.known(),
+        &context.snapshot.objects.stateful_set,
     ) else {
         return Vec::new();
     };
-    let busy = scene.seen.objects.manager.view().is_some_and(|view| {
-        view.status.denies("ScaledOut") || view.status.denies("ReplicaRecovered")
-    });
-    let temporary = |claim: &&Claim| {
+
+    let is_operator_busy = context
+        .snapshot
+        .objects
+        .manager
+        .operator_view()
+        .is_some_and(|view| {
+            view.status.is_condition_false("ScaledOut")
+                || view.status.is_condition_false("ReplicaRecovered")
+        });
+    let is_temporary = |claim: &&Claim| {
         ["pb-scaleout", "pb-recovery"]
             .iter()
-            .any(|end| claim.name == format!("{}-{end}", set.name))
+            .any(|suffix| claim.name == format!("{}-{suffix}", set.name))
     };
-    let mut found = Vec::new();
-    for claim in claims.iter().filter(temporary).filter(|_| !busy) {
-        found.push(
+
+    let mut findings = Vec::new();
+    for claim in claims
+        .iter()
+        .filter(is_temporary)
+        .filter(|_| !is_operator_busy)
+    {
+        findings.push(
             Finding::new(
-                &rule::LEFT_CLAIM,
+                &rule::LEFTOVER_BACKUP_CLAIM,
                 format!(
                     "PVC {} is left from an earlier scale-out or rebuild",
                     claim.name
                 ),
             )
-            .seen(format!("status.phase of pvc/{}", claim.name), &claim.phase)
-            .kubectl(&format!("describe pvc {}", claim.name)),
+            .with_evidence(format!("status.phase of pvc/{}", claim.name), &claim.phase)
+            .suggest_kubectl(&format!("describe pvc {}", claim.name)),
         );
     }
-    let beyond: Vec<&Claim> = claims
+
+    let removed_pod_claims: Vec<&Claim> = claims
         .iter()
         .filter(|claim| {
             set.ordinal_of_claim(&claim.name)
-                .is_some_and(|ordinal| ordinal.0 >= set.start + set.replicas)
+                .is_some_and(|ordinal| ordinal.0 >= set.start_ordinal + set.replicas)
         })
         .collect();
-    if let Some(first) = beyond.first().filter(|_| set.replicas > 0 && !busy) {
-        let names: Vec<&String> = beyond.iter().map(|claim| &claim.name).collect();
+    if let Some(first) = removed_pod_claims
+        .first()
+        .filter(|_| set.replicas > 0 && !is_operator_busy)
+    {
+        let names: Vec<&String> = removed_pod_claims.iter().map(|claim| &claim.name).collect();
         let summary = format!(
             "{} {} left from {}",
-            list(&names),
-            verb(&names, "is", "are"),
-            verb(&names, "a removed pod", "removed pods")
+            join_with_and(&names),
+            singular_or_plural(&names, "is", "are"),
+            singular_or_plural(&names, "a removed pod", "removed pods")
         );
-        let finding = Finding::new(&rule::OLD_CLAIMS, summary).seen("spec.replicas", set.replicas);
-        found.push(finding.seen(format!("status.phase of pvc/{}", first.name), &first.phase));
+        let finding =
+            Finding::new(&rule::OLD_CLAIMS, summary).with_evidence("spec.replicas", set.replicas);
+        findings.push(
+            finding.with_evidence(format!("status.phase of pvc/{}", first.name), &first.phase),
+        );
     }
-    found
+
+    findings
 }

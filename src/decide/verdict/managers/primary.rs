@@ -1,33 +1,34 @@
-//! Which server is the primary, by the operator, by labels and Services, and by SQL.
+//! Whether the operator, the labels, the Services and the servers agree on which server is the
+//! primary.
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
-use crate::decide::verdict::scene::{Scene, list, verb};
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 use crate::model::kubernetes::{LabelledRole, RoleLabel};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
 use crate::model::topology::{Primary, Topology};
 
-use super::Eye;
+use super::OperatorContext;
 
 /// Seconds after which a switchover should be over: with default settings it takes 10 s.
-const SWITCHOVER: i64 = 60;
+const SWITCHOVER_STUCK_SECS: i64 = 60;
 
-pub(super) fn findings(eye: &Eye) -> Vec<Finding> {
-    let found = [
-        switching(eye),
-        wanted(eye),
-        differs(eye),
-        not_serving(eye),
-        service(eye),
-        galera_labels(eye),
+pub(super) fn primary_findings(context: &OperatorContext) -> Vec<Finding> {
+    let findings = [
+        check_switchover(context),
+        check_pending_switchover(context),
+        check_primary_differs(context),
+        check_primary_not_serving(context),
+        check_primary_service(context),
+        check_galera_role_labels(context),
     ];
-    found.into_iter().flatten().collect()
+    findings.into_iter().flatten().collect()
 }
 
-/// The primary of the replicas by SQL.
-fn by_sql(scene: &Scene) -> Option<Ordinal> {
-    match &scene.topology {
+/// The primary of a replicating cluster, as the servers report it.
+fn primary_by_sql(context: &VerdictContext) -> Option<Ordinal> {
+    match &context.topology {
         Topology::Replication {
             primary: Primary::Pod(primary),
         } => Some(*primary),
@@ -35,53 +36,59 @@ fn by_sql(scene: &Scene) -> Option<Ordinal> {
     }
 }
 
-/// Role labels of pods that responded, compared with their role by SQL. In Galera every member accepts writes, and a label is only a
-/// preference.
-pub(super) fn labels(scene: &Scene) -> Option<Finding> {
-    let primary = by_sql(scene)?;
-    let wrong: Vec<(Ordinal, &RoleLabel)> = scene
-        .up()
-        .filter_map(|(ordinal, _)| Some((ordinal, scene.pod(ordinal)?.role.as_ref()?)))
+/// The finding for responding pods whose role label differs from their role by SQL. Not for Galera,
+/// where every member accepts writes and a label is only a preference.
+pub(super) fn check_role_labels(context: &VerdictContext) -> Option<Finding> {
+    let primary = primary_by_sql(context)?;
+    let mislabelled: Vec<(Ordinal, &RoleLabel)> = context
+        .responding_servers()
+        .filter_map(|(ordinal, _)| Some((ordinal, context.pod(ordinal)?.role_label.as_ref()?)))
         .filter(|(ordinal, label)| (label.role == LabelledRole::Primary) != (*ordinal == primary))
         .collect();
-    let (first, label) = wrong.first()?;
-    let names = scene.names(wrong.iter().map(|(ordinal, _)| *ordinal));
-    let is = if *first == primary {
+    let (first, label) = mislabelled.first()?;
+
+    let names = context.pod_names(mislabelled.iter().map(|(ordinal, _)| *ordinal));
+    let actual_role = if *first == primary {
         "the primary"
     } else {
         "a replica"
     };
     let summary = match names.as_slice() {
-        [name] => format!("{name} is labelled {}, but is {is}", label.value),
+        [name] => format!("{name} is labelled {}, but is {actual_role}", label.value),
         _ => format!(
             "the role labels of {} are wrong: the primary is {}",
-            list(&names),
-            scene.pod_name(primary)
+            join_with_and(&names),
+            context.pod_name(primary)
         ),
     };
+
     let mut finding = Finding::new(&rule::ROLE_LABEL, summary);
-    for (ordinal, label) in &wrong {
-        finding = finding.seen(
-            format!("label {} of pod/{}", label.key, scene.pod_name(*ordinal)),
+    for (ordinal, label) in &mislabelled {
+        finding = finding.with_evidence(
+            format!("label {} of pod/{}", label.key, context.pod_name(*ordinal)),
             &label.value,
         );
     }
     let key = label.key.clone();
     Some(
         finding
-            .seen("primary by SQL", scene.pod_name(primary))
-            .kubectl(&format!("get pods -L {key}"))
-            .about(names),
+            .with_evidence("primary by SQL", context.pod_name(primary))
+            .suggest_kubectl(&format!("get pods -L {key}"))
+            .with_pods(names),
     )
 }
 
-fn switching(eye: &Eye) -> Option<Finding> {
-    let switched = eye
+fn check_switchover(context: &OperatorContext) -> Option<Finding> {
+    let switched = context
         .view
         .status
         .condition("PrimarySwitched")
-        .filter(|switched| switched.holds == Some(false))?;
-    let finding = if eye.age(switched).is_some_and(|age| age > SWITCHOVER) {
+        .filter(|switched| switched.status == Some(false))?;
+
+    let finding = if context
+        .condition_age_secs(switched)
+        .is_some_and(|age| age > SWITCHOVER_STUCK_SECS)
+    {
         Finding::new(
             &rule::SWITCHOVER_HANGS,
             format!("the operator's switchover hangs: {}", switched.message),
@@ -92,142 +99,178 @@ fn switching(eye: &Eye) -> Option<Finding> {
             format!("a switchover is under way: {}", switched.message),
         )
     };
-    let finding = eye.with(eye.with(finding, "PrimarySwitched"), "Ready");
-    let told = eye.view.status.current_primary.as_deref().unwrap_or("none");
+
+    let finding =
+        context.with_condition(context.with_condition(finding, "PrimarySwitched"), "Ready");
+    let operator_primary = context
+        .view
+        .status
+        .current_primary
+        .as_deref()
+        .unwrap_or("none");
     Some(
         finding
-            .seen(format!("status.currentPrimary of {}", eye.object()), told)
-            .kubectl(&eye.describe()),
+            .with_evidence(
+                format!("status.currentPrimary of {}", context.object_ref()),
+                operator_primary,
+            )
+            .suggest_kubectl(&context.describe_arguments()),
     )
 }
 
-fn wanted(eye: &Eye) -> Option<Finding> {
-    let (wanted, current) = (
-        eye.view.spec.primary_index?,
-        eye.view.status.current_primary_index?,
-    );
-    if wanted == current || eye.view.status.denies("PrimarySwitched") {
+fn check_pending_switchover(context: &OperatorContext) -> Option<Finding> {
+    let wanted = context.view.spec.primary_index?;
+    let current = context.view.status.current_primary_index?;
+    if wanted == current || context.view.status.is_condition_false("PrimarySwitched") {
         return None;
     }
+
     let summary = format!(
         "the operator is to make {} the primary instead of {}",
-        eye.scene.pod_name(wanted),
-        eye.scene.pod_name(current)
+        context.cluster.pod_name(wanted),
+        context.cluster.pod_name(current)
     );
-    let finding = Finding::new(&rule::PRIMARY_WANTED, summary)
-        .seen(format!("primary.podIndex of {}", eye.object()), wanted)
-        .seen(
-            format!("status.currentPrimaryPodIndex of {}", eye.object()),
+    let finding = Finding::new(&rule::SWITCHOVER_PENDING, summary)
+        .with_evidence(
+            format!("primary.podIndex of {}", context.object_ref()),
+            wanted,
+        )
+        .with_evidence(
+            format!("status.currentPrimaryPodIndex of {}", context.object_ref()),
             current,
         );
-    Some(finding.kubectl(&eye.describe()))
+    Some(finding.suggest_kubectl(&context.describe_arguments()))
 }
 
-fn differs(eye: &Eye) -> Option<Finding> {
-    let told = eye.view.status.current_primary.as_ref()?;
-    let primary = eye.scene.pod_name(by_sql(eye.scene)?);
-    if eye.view.spec.mode != ClusterMode::Replication
-        || *told == primary
-        || eye.view.status.denies("PrimarySwitched")
+fn check_primary_differs(context: &OperatorContext) -> Option<Finding> {
+    let operator_primary = context.view.status.current_primary.as_ref()?;
+    let primary = context.cluster.pod_name(primary_by_sql(context.cluster)?);
+    if context.view.spec.mode != ClusterMode::Replication
+        || *operator_primary == primary
+        || context.view.status.is_condition_false("PrimarySwitched")
     {
         return None;
     }
+
     let finding = Finding::new(
         &rule::PRIMARY_DIFFERS,
-        format!("for the operator, {told} is the primary; by SQL it is {primary}"),
+        format!("for the operator, {operator_primary} is the primary; by SQL it is {primary}"),
     )
-    .seen(format!("status.currentPrimary of {}", eye.object()), told)
-    .seen("primary by SQL", &primary);
+    .with_evidence(
+        format!("status.currentPrimary of {}", context.object_ref()),
+        operator_primary,
+    )
+    .with_evidence("primary by SQL", &primary);
     Some(
         finding
-            .kubectl(&eye.describe())
-            .about([told.clone(), primary]),
+            .suggest_kubectl(&context.describe_arguments())
+            .with_pods([operator_primary.clone(), primary]),
     )
 }
 
-/// The pod that writers are sent to does not serve clients, and another one could.
-fn not_serving(eye: &Eye) -> Option<Finding> {
-    let told = eye
+/// The finding that the pod which writers are sent to does not serve clients, although another one
+/// could.
+fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
+    let operator_primary = context
         .view
         .status
         .current_primary
         .as_ref()
-        .filter(|_| eye.view.spec.mode == ClusterMode::Galera)?;
-    let ordinal = Ordinal::of_pod(&eye.scene.seen.target.name, told)?;
-    let others: Vec<String> = eye.scene.names(
-        eye.scene
-            .wanted()
-            .filter(|other| *other != ordinal && eye.scene.serves(*other) == Some(true)),
-    );
-    let fails = eye.scene.serves(ordinal) == Some(false) || eye.scene.is_down(ordinal);
-    if others.is_empty() || !fails {
+        .filter(|_| context.view.spec.mode == ClusterMode::Galera)?;
+    let ordinal = Ordinal::from_pod_name(&context.cluster.snapshot.target.name, operator_primary)?;
+
+    let others: Vec<String> = context
+        .cluster
+        .pod_names(context.cluster.desired_ordinals().filter(|other| {
+            *other != ordinal && context.cluster.can_serve_clients(*other) == Some(true)
+        }));
+    let is_unavailable = context.cluster.can_serve_clients(ordinal) == Some(false)
+        || context.cluster.is_down(ordinal);
+    if others.is_empty() || !is_unavailable {
         return None;
     }
+
     let summary = format!(
-        "the operator sends writers to {told}, which does not serve clients; {} {}",
-        list(&others),
-        verb(&others, "does", "do")
+        "the operator sends writers to {operator_primary}, which does not serve clients; {} {}",
+        join_with_and(&others),
+        singular_or_plural(&others, "does", "do")
     );
     let finding = Finding::new(&rule::PRIMARY_NOT_SERVING, summary);
-    let finding = finding.seen(format!("status.currentPrimary of {}", eye.object()), told);
+    let finding = finding.with_evidence(
+        format!("status.currentPrimary of {}", context.object_ref()),
+        operator_primary,
+    );
     Some(
-        eye.with(finding, "GaleraReady")
-            .kubectl(&eye.describe())
-            .about([told]),
+        context
+            .with_condition(finding, "GaleraReady")
+            .suggest_kubectl(&context.describe_arguments())
+            .with_pods([operator_primary]),
     )
 }
 
-/// Role labels of a Galera cluster, compared with the operator's primary: by SQL every member is one.
-fn galera_labels(eye: &Eye) -> Option<Finding> {
-    let told = eye
+/// The finding for role labels of a Galera cluster that differ from the operator's primary. By SQL,
+/// every member is a primary.
+fn check_galera_role_labels(context: &OperatorContext) -> Option<Finding> {
+    let operator_primary = context
         .view
         .status
         .current_primary
         .as_ref()
-        .filter(|_| eye.view.spec.mode == ClusterMode::Galera)?;
-    if eye.view.status.denies("PrimarySwitched") {
+        .filter(|_| context.view.spec.mode == ClusterMode::Galera)?;
+    if context.view.status.is_condition_false("PrimarySwitched") {
         return None;
     }
-    let labelled = eye
-        .scene
+
+    let labelled = context
+        .cluster
         .pods()
-        .filter_map(|(_, pod)| Some((&pod.name, pod.role.as_ref()?)));
-    let wrong: Vec<(&String, &RoleLabel)> = labelled
-        .filter(|(pod, label)| (label.role == LabelledRole::Primary) != (*pod == told))
+        .filter_map(|(_, pod)| Some((&pod.name, pod.role_label.as_ref()?)));
+    let mislabelled: Vec<(&String, &RoleLabel)> = labelled
+        .filter(|(pod, label)| (label.role == LabelledRole::Primary) != (*pod == operator_primary))
         .collect();
-    let (first, label) = wrong.first()?;
-    let names: Vec<&String> = wrong.iter().map(|(pod, _)| *pod).collect();
+    let (first, label) = mislabelled.first()?;
+
+    let names: Vec<&String> = mislabelled.iter().map(|(pod, _)| *pod).collect();
     let summary = match names.as_slice() {
         [_] => format!(
-            "{first} is labelled {}, but for the operator {told} is the primary",
+            "{first} is labelled {}, but for the operator {operator_primary} is the primary",
             label.value
         ),
         _ => format!(
-            "the role labels of {} are wrong: for the operator, {told} is the primary",
-            list(&names)
+            "the role labels of {} are wrong: for the operator, {operator_primary} is the primary",
+            join_with_and(&names)
         ),
     };
+
     let mut finding = Finding::new(&rule::ROLE_LABEL, summary);
-    for (pod, label) in &wrong {
-        finding = finding.seen(format!("label {} of pod/{pod}", label.key), &label.value);
+    for (pod, label) in &mislabelled {
+        finding = finding.with_evidence(format!("label {} of pod/{pod}", label.key), &label.value);
     }
     let key = label.key.clone();
-    let finding = finding.seen(format!("status.currentPrimary of {}", eye.object()), told);
-    Some(finding.kubectl(&format!("get pods -L {key}")).about(names))
+    let finding = finding.with_evidence(
+        format!("status.currentPrimary of {}", context.object_ref()),
+        operator_primary,
+    );
+    Some(
+        finding
+            .suggest_kubectl(&format!("get pods -L {key}"))
+            .with_pods(names),
+    )
 }
 
-/// The `-primary` Service of a Galera cluster; for replication, see MDB351, by SQL.
-fn service(eye: &Eye) -> Option<Finding> {
-    let told = eye
+/// The finding that the `-primary` Service of a Galera cluster selects another pod than the
+/// operator's primary. For replication, MDB351 compares with the servers.
+fn check_primary_service(context: &OperatorContext) -> Option<Finding> {
+    let operator_primary = context
         .view
         .status
         .current_primary
         .as_ref()
-        .filter(|_| eye.view.spec.mode == ClusterMode::Galera)?;
-    let name = format!("{}-primary", eye.view.name);
-    let service = eye
-        .scene
-        .seen
+        .filter(|_| context.view.spec.mode == ClusterMode::Galera)?;
+    let name = format!("{}-primary", context.view.name);
+    let service = context
+        .cluster
+        .snapshot
         .objects
         .services
         .known()
@@ -235,15 +278,20 @@ fn service(eye: &Eye) -> Option<Finding> {
         .iter()
         .find(|service| service.name == name)?;
     let selected = service.selector.get("statefulset.kubernetes.io/pod-name")?;
-    (selected != told).then(|| {
-        Finding::new(
-            &rule::PRIMARY_SERVICE,
-            format!(
-                "Service {name} selects {selected}, but for the operator {told} is the primary"
-            ),
-        )
-        .seen(format!("selector of service/{name}"), selected)
-        .seen(format!("status.currentPrimary of {}", eye.object()), told)
-        .kubectl(&format!("describe service {name}"))
-    })
+    if selected == operator_primary {
+        return None;
+    }
+
+    let summary = format!(
+        "Service {name} selects {selected}, but for the operator {operator_primary} is the primary"
+    );
+    Some(
+        Finding::new(&rule::PRIMARY_SERVICE, summary)
+            .with_evidence(format!("selector of service/{name}"), selected)
+            .with_evidence(
+                format!("status.currentPrimary of {}", context.object_ref()),
+                operator_primary,
+            )
+            .suggest_kubectl(&format!("describe service {name}")),
+    )
 }

@@ -1,103 +1,108 @@
 //! Replication: each channel of each replica.
 
-use crate::decide::exit::Standing;
+use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::replication as rule;
-use crate::decide::verdict::scene::Scene;
+use crate::decide::verdict::context::VerdictContext;
 use crate::model::names::Ordinal;
-use crate::model::replica::{Channel, IoThread, ServerError};
+use crate::model::replica::{IoThreadState, ReplicationChannel, ServerError};
+use crate::model::replication_source::ReplicationSource;
 use crate::model::server::Server;
-use crate::model::source::Source;
 
-use super::Roles;
+use super::ReplicationRoles;
 
-/// Seconds a replica may be behind.
-const LAG: u64 = 30;
+/// A replica that is more than this many seconds behind is reported.
+const MAX_LAG_SECS: u64 = 30;
 
-pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for (ordinal, server) in scene.up() {
-        let name = scene.pod_name(ordinal);
+pub(super) fn channel_findings(context: &VerdictContext, roles: &ReplicationRoles) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (ordinal, server) in context.responding_servers() {
+        let pod_name = context.pod_name(ordinal);
         if server.channels.len() > 1 {
             let mut finding = Finding::new(
                 &rule::MULTI_SOURCE,
-                format!("{name} replicates from {} sources", server.channels.len()),
+                format!(
+                    "{pod_name} replicates from {} sources",
+                    server.channels.len()
+                ),
             );
             for channel in &server.channels {
-                finding = finding.seen(
-                    format!("Master_Host of channel `{}` on {name}", channel.name),
+                finding = finding.with_evidence(
+                    format!("Master_Host of channel `{}` on {pod_name}", channel.name),
                     &channel.source_host,
                 );
             }
-            found.push(finding.about([&name]));
+            findings.push(finding.with_pods([&pod_name]));
         }
+
         for (channel, source) in &roles.sources[&ordinal] {
-            let check = Observation {
-                scene,
+            let check = ChannelCheck {
+                context,
                 roles,
                 ordinal,
-                name: &name,
+                pod_name: &pod_name,
                 server,
                 channel,
                 source,
             };
-            let findings = [
-                check.threads(),
-                check.lag(),
-                check.source(),
-                check.server_id(),
-                check.gtid(),
+            let results = [
+                check.check_threads(),
+                check.check_lag(),
+                check.check_source(),
+                check.check_server_id(),
+                check.check_uses_gtid(),
             ];
-            found.extend(
-                findings
+            findings.extend(
+                results
                     .into_iter()
                     .flatten()
-                    .map(|finding| finding.about([&name])),
+                    .map(|finding| finding.with_pods([&pod_name])),
             );
         }
     }
-    found
+
+    findings
 }
 
-/// One channel and what surrounds it.
-struct Observation<'a> {
-    scene: &'a Scene<'a>,
-    roles: &'a Roles<'a>,
+/// One replication channel, with the server and cluster facts that its checks need.
+struct ChannelCheck<'a> {
+    context: &'a VerdictContext<'a>,
+    roles: &'a ReplicationRoles<'a>,
     ordinal: Ordinal,
-    name: &'a str,
+    pod_name: &'a str,
     server: &'a Server,
-    channel: &'a Channel,
-    source: &'a Source,
+    channel: &'a ReplicationChannel,
+    source: &'a ReplicationSource,
 }
 
-impl Observation<'_> {
-    fn finding(&self, rule: &'static Rule, says: &str) -> Finding {
-        let of = if self.server.channels.len() > 1 {
+impl ChannelCheck<'_> {
+    fn new_finding(&self, rule: &'static Rule, phrase: &str) -> Finding {
+        let channel_suffix = if self.server.channels.len() > 1 {
             format!(" (channel `{}`)", self.channel.name)
         } else {
             String::new()
         };
-        Finding::new(rule, format!("{}{of} {says}", self.name))
-            .seen(
-                format!("Master_Host on {}", self.name),
+        Finding::new(rule, format!("{}{channel_suffix} {phrase}", self.pod_name))
+            .with_evidence(
+                format!("Master_Host on {}", self.pod_name),
                 &self.channel.source_host,
             )
-            .seen(
-                format!("Slave_IO_Running, Slave_SQL_Running on {}", self.name),
-                self.threads_text(),
+            .with_evidence(
+                format!("Slave_IO_Running, Slave_SQL_Running on {}", self.pod_name),
+                self.describe_threads(),
             )
     }
 
-    fn threads_text(&self) -> String {
-        let io = match self.channel.io {
-            IoThread::Yes => "Yes",
-            IoThread::No => "No",
-            IoThread::Connecting => "Connecting",
-            IoThread::Preparing => "Preparing",
+    fn describe_threads(&self) -> String {
+        let io = match self.channel.io_thread {
+            IoThreadState::Yes => "Yes",
+            IoThreadState::No => "No",
+            IoThreadState::Connecting => "Connecting",
+            IoThreadState::Preparing => "Preparing",
         };
         format!(
             "{io}, {}",
-            if self.channel.sql_running {
+            if self.channel.is_sql_thread_running {
                 "Yes"
             } else {
                 "No"
@@ -105,107 +110,131 @@ impl Observation<'_> {
         )
     }
 
-    /// Why this channel does not run.
-    fn threads(&self) -> Option<Finding> {
+    /// The finding that says why this channel does not run.
+    fn check_threads(&self) -> Option<Finding> {
         let channel = self.channel;
-        if channel.runs() {
+        if channel.is_running() {
             return None;
         }
-        let sql = channel.sql_error.as_ref().filter(|_| !channel.sql_running);
-        let io = channel
+
+        let sql_error = channel
+            .sql_error
+            .as_ref()
+            .filter(|_| !channel.is_sql_thread_running);
+        let io_error = channel
             .io_error
             .as_ref()
-            .filter(|_| channel.io != IoThread::Yes);
-        let connecting = matches!(channel.io, IoThread::Connecting | IoThread::Preparing);
-        let finding = match (sql, io) {
-            (Some(error), _) => self.failed(sql_rule(error), "no longer applies", error),
-            (None, Some(error)) if is_login(error) => {
-                self.failed(&rule::CREDENTIALS, "cannot log in to its source", error)
+            .filter(|_| channel.io_thread != IoThreadState::Yes);
+        let is_connecting = matches!(
+            channel.io_thread,
+            IoThreadState::Connecting | IoThreadState::Preparing
+        );
+
+        let finding = match (sql_error, io_error) {
+            (Some(error), _) => {
+                self.error_finding(rule_for_sql_error(error), "no longer applies", error)
             }
-            (None, Some(error)) if !connecting => {
-                self.failed(io_rule(error), "no longer receives", error)
+            (None, Some(error)) if is_login_error(error) => {
+                self.error_finding(&rule::CREDENTIALS, "cannot log in to its source", error)
             }
-            (None, error) if connecting => {
-                if self.source_is_down() {
+            (None, Some(error)) if !is_connecting => {
+                self.error_finding(rule_for_io_error(error), "no longer receives", error)
+            }
+            (None, error) if is_connecting => {
+                if self.is_source_down() {
                     return None;
                 }
-                let finding = self.finding(&rule::CONNECTING, "cannot reach its source");
+                let finding = self.new_finding(&rule::CONNECTING, "cannot reach its source");
                 match error {
-                    Some(error) => {
-                        finding.seen(format!("Last_IO_Error on {}", self.name), text(error))
-                    }
+                    Some(error) => finding.with_evidence(
+                        format!("Last_IO_Error on {}", self.pod_name),
+                        format_error(error),
+                    ),
                     None => finding,
                 }
             }
-            _ => self.finding(&rule::STOPPED, "has replication threads that were stopped"),
+            _ => self.new_finding(&rule::STOPPED, "has replication threads that were stopped"),
         };
-        Some(finding.kubectl(&format!("logs {} --tail=50", self.name)))
+        Some(finding.suggest_kubectl(&format!("logs {} --tail=50", self.pod_name)))
     }
 
-    fn failed(&self, rule: &'static Rule, says: &str, error: &ServerError) -> Finding {
-        self.finding(rule, &format!("{says}: error {}", error.code))
-            .seen(format!("last error on {}", self.name), text(error))
+    fn error_finding(&self, rule: &'static Rule, phrase: &str, error: &ServerError) -> Finding {
+        self.new_finding(rule, &format!("{phrase}: error {}", error.code))
+            .with_evidence(
+                format!("last error on {}", self.pod_name),
+                format_error(error),
+            )
     }
 
-    /// A source that is down has its own finding, which explains why replicas cannot reach it.
-    fn source_is_down(&self) -> bool {
-        let Source::Pod(source) = self.source else {
+    /// Whether the source is down. It then has its own finding, which explains why replicas cannot
+    /// reach it.
+    fn is_source_down(&self) -> bool {
+        let ReplicationSource::Pod(source) = self.source else {
             return false;
         };
-        let standing = self.scene.standing(*source);
-        matches!(standing, Standing::Down | Standing::Quiet | Standing::Hung)
-            || self.scene.on_bad_node(*source)
+        let availability = self.context.availability(*source);
+        matches!(
+            availability,
+            ServerAvailability::Down
+                | ServerAvailability::NotAcceptingSql
+                | ServerAvailability::Hung
+        ) || self.context.is_on_failed_node(*source)
     }
 
-    fn lag(&self) -> Option<Finding> {
-        let (channel, delay) = (self.channel, self.channel.delay_seconds);
-        let lag = channel.lag_seconds.filter(|_| channel.sql_running);
+    fn check_lag(&self) -> Option<Finding> {
+        let channel = self.channel;
+        let delay = self.channel.delay_seconds;
+        let lag = channel
+            .lag_seconds
+            .filter(|_| channel.is_sql_thread_running);
         match lag {
-            Some(lag) if lag > LAG.saturating_add(delay) => Some(
-                self.finding(&rule::LAG, &format!("is {lag} s behind"))
-                    .seen(format!("Seconds_Behind_Master on {}", self.name), lag)
-                    .seen(
-                        format!("Gtid_IO_Pos, gtid_slave_pos on {}", self.name),
-                        self.positions(),
+            Some(lag) if lag > MAX_LAG_SECS.saturating_add(delay) => Some(
+                self.new_finding(&rule::LAG, &format!("is {lag} s behind"))
+                    .with_evidence(format!("Seconds_Behind_Master on {}", self.pod_name), lag)
+                    .with_evidence(
+                        format!("Gtid_IO_Pos, gtid_slave_pos on {}", self.pod_name),
+                        self.describe_positions(),
                     ),
             ),
             _ if delay > 0 => Some(
-                self.finding(
+                self.new_finding(
                     &rule::DELAYED,
                     &format!("is delayed by {delay} s on purpose"),
                 )
-                .seen(format!("SQL_Delay on {}", self.name), delay),
+                .with_evidence(format!("SQL_Delay on {}", self.pod_name), delay),
             ),
             _ => None,
         }
     }
 
-    fn positions(&self) -> String {
+    fn describe_positions(&self) -> String {
         format!(
             "{}, {}",
             self.channel.gtid_io_pos, self.server.gtid.slave_pos
         )
     }
 
-    /// A source that is not the primary.
-    fn source(&self) -> Option<Finding> {
+    /// The finding for a channel whose source is not the primary.
+    fn check_source(&self) -> Option<Finding> {
         let source = match self.source {
-            Source::Pod(source) => *source,
-            Source::Outside { host, .. } => {
-                return Some(self.finding(
+            ReplicationSource::Pod(source) => *source,
+            ReplicationSource::Outside { host, .. } => {
+                return Some(self.new_finding(
                     &rule::EXTERNAL_SOURCE,
                     &format!("replicates from {host}, outside of this StatefulSet"),
                 ));
             }
-            Source::Unclear => return None,
+            ReplicationSource::Unclear => return None,
         };
+
         let primary = self
             .roles
             .primary
             .filter(|primary| *primary != source && *primary != self.ordinal)?;
-        let (source_name, primary_name) =
-            (self.scene.pod_name(source), self.scene.pod_name(primary));
-        let (rule, says) = if self.passes_on(source, primary) {
+        let source_name = self.context.pod_name(source);
+        let primary_name = self.context.pod_name(primary);
+
+        let (rule, phrase) = if self.is_relay_of(source, primary) {
             (
                 &rule::CHAINED,
                 format!("replicates from {source_name}, a replica of the primary {primary_name}"),
@@ -216,77 +245,92 @@ impl Observation<'_> {
                 format!("replicates from {source_name}, which is not the primary ({primary_name})"),
             )
         };
-        Some(self.finding(rule, &says))
+        Some(self.new_finding(rule, &phrase))
     }
 
     /// Whether this source is a working replica of the primary that logs what it replicates.
-    fn passes_on(&self, source: Ordinal, primary: Ordinal) -> bool {
-        let Some((_, server)) = self.scene.up().find(|(ordinal, _)| *ordinal == source) else {
+    fn is_relay_of(&self, source: Ordinal, primary: Ordinal) -> bool {
+        let Some((_, server)) = self
+            .context
+            .responding_servers()
+            .find(|(ordinal, _)| *ordinal == source)
+        else {
             return false;
         };
-        let follows = self.roles.sources.get(&source).is_some_and(|channels| {
-            channels
-                .iter()
-                .any(|(channel, of)| *of == Source::Pod(primary) && channel.runs())
+        let replicates_from_primary = self.roles.sources.get(&source).is_some_and(|channels| {
+            channels.iter().any(|(channel, channel_source)| {
+                *channel_source == ReplicationSource::Pod(primary) && channel.is_running()
+            })
         });
-        follows && server.binlog.enabled && server.binlog.logs_replicated
+        replicates_from_primary && server.binlog.is_enabled && server.binlog.logs_replica_updates
     }
 
-    /// A connection to another server than `Master_Host` names.
-    fn server_id(&self) -> Option<Finding> {
-        let named = self.scene.seen.ordinal_at(&self.channel.source_host)?;
-        let (_, server) = self.scene.up().find(|(ordinal, _)| *ordinal == named)?;
-        let (connected, expected) = (self.channel.source_server_id, server.server_id);
-        if connected == 0 || connected == expected || self.channel.io != IoThread::Yes {
+    /// The finding for a connection to another server than `Master_Host` names.
+    fn check_server_id(&self) -> Option<Finding> {
+        let named = self
+            .context
+            .snapshot
+            .ordinal_for_host(&self.channel.source_host)?;
+        let (_, server) = self
+            .context
+            .responding_servers()
+            .find(|(ordinal, _)| *ordinal == named)?;
+        let connected = self.channel.source_server_id;
+        let expected = server.server_id;
+        if connected == 0 || connected == expected || self.channel.io_thread != IoThreadState::Yes {
             return None;
         }
-        let finding = self.finding(
+
+        let finding = self.new_finding(
             &rule::SERVER_ID_DIFFERS,
             "is connected to another server than Master_Host names",
         );
         Some(
             finding
-                .seen(format!("Master_Server_Id on {}", self.name), connected)
-                .seen(
-                    format!("server_id on {}", self.scene.pod_name(named)),
+                .with_evidence(format!("Master_Server_Id on {}", self.pod_name), connected)
+                .with_evidence(
+                    format!("server_id on {}", self.context.pod_name(named)),
                     expected,
                 ),
         )
     }
 
-    fn gtid(&self) -> Option<Finding> {
+    fn check_uses_gtid(&self) -> Option<Finding> {
         if self.channel.uses_gtid {
             return None;
         }
+
         let siblings = self
             .roles
             .sources
             .iter()
             .filter(|(ordinal, _)| **ordinal != self.ordinal);
-        let others_use_it = siblings
+        let others_use_gtid = siblings
             .flat_map(|(_, channels)| channels)
             .any(|(channel, _)| channel.uses_gtid);
+
         let version = &self.server.version;
-        let finding = if others_use_it || version.resets_use_gtid() {
-            self.finding(&rule::LOST_GTID, "no longer replicates by GTID")
-                .seen(format!("version of {}", self.name), &version.text)
+        let finding = if others_use_gtid || version.resets_use_gtid() {
+            self.new_finding(&rule::LOST_GTID, "no longer replicates by GTID")
+                .with_evidence(format!("version of {}", self.pod_name), &version.text)
         } else {
-            self.finding(&rule::NO_GTID, "replicates by file and offset, not by GTID")
+            self.new_finding(&rule::NO_GTID, "replicates by file and offset, not by GTID")
         };
-        Some(finding.seen(format!("Using_Gtid on {}", self.name), "No"))
+        Some(finding.with_evidence(format!("Using_Gtid on {}", self.pod_name), "No"))
     }
 }
 
-fn text(error: &ServerError) -> String {
+fn format_error(error: &ServerError) -> String {
     format!("{}: {}", error.code, error.text)
 }
 
-/// Errors of the log-in: access denied, plugin or account trouble, host not allowed.
-fn is_login(error: &ServerError) -> bool {
+/// Whether the error is a failed login: access denied, a problem with the plugin or account, or a
+/// host that is not allowed.
+fn is_login_error(error: &ServerError) -> bool {
     [1044, 1045, 1129, 1130, 1227, 1524, 1698].contains(&error.code)
 }
 
-fn io_rule(error: &ServerError) -> &'static Rule {
+fn rule_for_io_error(error: &ServerError) -> &'static Rule {
     let diverged = [
         "not in the master's binlog",
         "diverged",
@@ -297,19 +341,20 @@ fn io_rule(error: &ServerError) -> &'static Rule {
         "could not find next log",
         "could not find first log",
     ];
-    let says = |words: &[&str]| {
+    let mentions_any = |words: &[&str]| {
         words
             .iter()
             .any(|word| error.text.to_lowercase().contains(word))
     };
+
     match error.code {
-        1236 if says(&purged) => &rule::PURGED,
-        1236 if says(&diverged) => &rule::DIVERGED,
+        1236 if mentions_any(&purged) => &rule::PURGED,
+        1236 if mentions_any(&diverged) => &rule::DIVERGED,
         _ => &rule::IO_STOPPED,
     }
 }
 
-fn sql_rule(error: &ServerError) -> &'static Rule {
+fn rule_for_sql_error(error: &ServerError) -> &'static Rule {
     match error.code {
         1950 => &rule::OUT_OF_ORDER,
         1062 => &rule::DUPLICATE_KEY,

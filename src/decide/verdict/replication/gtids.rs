@@ -3,121 +3,141 @@
 use crate::decide::errant::missing_on_primary;
 use crate::decide::finding::Finding;
 use crate::decide::rules::replication as rule;
-use crate::decide::verdict::scene::{Scene, list};
-use crate::model::gtid::Errant;
+use crate::decide::verdict::context::{VerdictContext, join_with_and};
+use crate::model::gtid::ErrantRange;
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
-use super::Roles;
+use super::ReplicationRoles;
 
-pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
-    let Some((primary, source)) = roles.primary_server(scene) else {
+pub(super) fn gtid_findings(context: &VerdictContext, roles: &ReplicationRoles) -> Vec<Finding> {
+    let Some((primary, source)) = roles.primary_server(context) else {
         return Vec::new();
     };
-    let mut found: Vec<Finding> = emptied(scene, primary).into_iter().collect();
-    for (ordinal, server) in scene.up().filter(|(ordinal, _)| *ordinal != primary) {
-        let name = scene.pod_name(ordinal);
-        let mut errant = missing_on_primary(scene.seen, ordinal, primary).unwrap_or_default();
+
+    let mut findings: Vec<Finding> = check_primary_lost_data(context, primary)
+        .into_iter()
+        .collect();
+    for (ordinal, server) in context
+        .responding_servers()
+        .filter(|(ordinal, _)| *ordinal != primary)
+    {
+        let name = context.pod_name(ordinal);
+        let mut errant = missing_on_primary(context.snapshot, ordinal, primary).unwrap_or_default();
         // MDB356 reports what the primary has lost, if its replica has it.
         errant.retain(|errant| errant.server != source.server_id);
         if !errant.is_empty() {
             let gtids: Vec<String> = errant.iter().map(ToString::to_string).collect();
             let summary = format!(
                 "{name} has transactions that the primary {} lacks: {}",
-                scene.pod_name(primary),
-                list(&gtids)
+                context.pod_name(primary),
+                join_with_and(&gtids)
             );
-            found.push(
+            findings.push(
                 Finding::new(&rule::ERRANT, summary)
-                    .seen(
+                    .with_evidence(
                         format!("gtid_binlog_state on {name}"),
                         &server.gtid.binlog_state,
                     )
-                    .seen(
-                        format!("gtid_binlog_state on {}", scene.pod_name(primary)),
+                    .with_evidence(
+                        format!("gtid_binlog_state on {}", context.pod_name(primary)),
                         &source.gtid.binlog_state,
                     )
-                    .about([name]),
+                    .with_pods([name]),
             );
         } else if is_incomparable(server, source) {
-            found.push(
+            findings.push(
                 Finding::new(
                     &rule::NOT_COMPARABLE,
                     format!("the position of {name} cannot be compared with the primary's"),
                 )
-                .seen(format!("gtid_slave_pos on {name}"), &server.gtid.slave_pos)
-                .seen(
-                    format!("gtid_current_pos on {}", scene.pod_name(primary)),
+                .with_evidence(format!("gtid_slave_pos on {name}"), &server.gtid.slave_pos)
+                .with_evidence(
+                    format!("gtid_current_pos on {}", context.pod_name(primary)),
                     &source.gtid.current_pos,
                 )
-                .about([name]),
+                .with_pods([name]),
             );
         }
     }
-    found
+
+    findings
 }
 
-/// Transactions that the primary has written itself, and does not have any more: its data was lost, or is from an old backup. With the replica
-/// that has them.
+/// The transactions that the primary wrote itself and no longer has, each with a replica that has
+/// them. The primary's data was lost, or comes from an old backup.
 #[must_use]
-pub fn lost(seen: &Snapshot, primary: Ordinal) -> Vec<(Ordinal, Errant)> {
+pub fn transactions_lost_by_primary(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+) -> Vec<(Ordinal, ErrantRange)> {
     let servers = || {
-        seen.members
+        snapshot
+            .members
             .iter()
             .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
     };
     let Some((_, source)) = servers().find(|(ordinal, _)| *ordinal == primary) else {
         return Vec::new();
     };
-    let of = |(ordinal, _): (Ordinal, &Server)| {
-        let missing = missing_on_primary(seen, ordinal, primary).unwrap_or_default();
-        let own = missing
+
+    let lost_on_replica = |(ordinal, _): (Ordinal, &Server)| {
+        let missing = missing_on_primary(snapshot, ordinal, primary).unwrap_or_default();
+        let written_by_primary = missing
             .into_iter()
             .filter(|errant| errant.server == source.server_id);
-        own.map(move |errant| (ordinal, errant))
+        written_by_primary.map(move |errant| (ordinal, errant))
     };
     servers()
         .filter(|(ordinal, server)| *ordinal != primary && !server.channels.is_empty())
-        .flat_map(of)
+        .flat_map(lost_on_replica)
         .collect()
 }
 
-fn emptied(scene: &Scene, primary: Ordinal) -> Option<Finding> {
-    let (lost, source) = (lost(scene.seen, primary), primary);
-    let most = lost.iter().max_by_key(|(_, errant)| errant.to)?;
-    let (name, primary, replica) = (
-        &scene.seen.target.name,
-        scene.pod_name(primary),
-        scene.pod_name(most.0),
-    );
+fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option<Finding> {
+    let lost = transactions_lost_by_primary(context.snapshot, primary);
+    let source = primary;
+    let newest = lost.iter().max_by_key(|(_, errant)| errant.to)?;
+
+    let name = &context.snapshot.target.name;
+    let primary = context.pod_name(primary);
+    let replica = context.pod_name(newest.0);
     let summary = format!(
         "the primary {primary} lacks transactions that it wrote itself ({}): {replica} has them",
-        most.1
+        newest.1
     );
-    let finding = Finding::new(&rule::EMPTIED, summary).plugin(&format!(
+    let finding = Finding::new(&rule::PRIMARY_LOST_DATA, summary).suggest_plugin(&format!(
         "backup create {name} --from {replica} --to {replica}.sql"
     ));
-    let state = |ordinal: Ordinal| {
-        let state = scene
-            .up()
+
+    let binlog_state_of = |ordinal: Ordinal| {
+        let state = context
+            .responding_servers()
             .find(|(other, _)| *other == ordinal)
             .map(|(_, server)| &server.gtid.binlog_state);
         state
             .filter(|state| !state.is_empty())
             .map_or_else(|| "empty".to_owned(), ToString::to_string)
     };
-    let finding = finding.seen(format!("gtid_binlog_state on {replica}"), state(most.0));
+    let finding = finding.with_evidence(
+        format!("gtid_binlog_state on {replica}"),
+        binlog_state_of(newest.0),
+    );
     Some(
         finding
-            .seen(format!("gtid_binlog_state on {primary}"), state(source))
-            .about([primary]),
+            .with_evidence(
+                format!("gtid_binlog_state on {primary}"),
+                binlog_state_of(source),
+            )
+            .with_pods([primary]),
     )
 }
 
-/// Whether the position has a domain that the primary lacks, and no binary log shows where these transactions come from.
+/// Whether the position has a domain that the primary lacks, and no binary log shows where these
+/// transactions come from.
 fn is_incomparable(server: &Server, source: &Server) -> bool {
-    let known = source.gtid.applied();
+    let known = source.gtid.applied_position();
     server.gtid.binlog_state.is_empty()
         && server
             .gtid

@@ -10,46 +10,50 @@ use crate::decide::disputed_primary::{dispute_finding, read_only_command, server
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::replication as rule;
 use crate::model::names::Ordinal;
-use crate::model::replica::Channel;
+use crate::model::replica::ReplicationChannel;
+use crate::model::replication_source::{
+    ReplicationSource, external_replica_count, resolve_channel_source,
+};
 use crate::model::server::Server;
-use crate::model::source::{Source, replicas_elsewhere, source_of};
-use crate::model::topology::{Primary, Topology, ring};
+use crate::model::topology::{Primary, Topology, replication_ring};
 
-use super::galera::mixed_versions;
-use crate::decide::exit::Standing;
-use crate::decide::verdict::scene::{Scene, list, verb};
+use super::galera::check_mixed_versions;
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    match &scene.topology {
+pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {
+    match &context.topology {
         // A member of a Galera cluster may be the replica of another cluster.
-        Topology::Galera => channels::findings(scene, &Roles::of(scene, &Primary::Unclear)),
+        Topology::Galera => {
+            channels::channel_findings(context, &ReplicationRoles::new(context, &Primary::Unclear))
+        }
         Topology::Unknown { .. } => Vec::new(),
-        Topology::Single => read_only_alone(scene).into_iter().collect(),
-        Topology::Independent => independent(scene)
+        Topology::Single => check_single_read_only(context).into_iter().collect(),
+        Topology::Independent => check_independent_servers(context)
             .into_iter()
-            .chain(mixed_versions(scene, &rule::MIXED_VERSIONS))
+            .chain(check_mixed_versions(context, &rule::MIXED_VERSIONS))
             .collect(),
         Topology::Replication { primary } => {
-            let roles = Roles::of(scene, primary);
-            let mut found = writers(scene, &roles, primary);
-            found.extend(channels::findings(scene, &roles));
-            found.extend(gtids::findings(scene, &roles));
-            found.extend(bystanders(scene, &roles));
-            found.extend(settings(scene, &roles));
-            found.extend(skips_errors(scene, &roles));
-            found.extend(elsewhere(scene, &roles));
-            found.extend(services::findings(scene, &roles));
-            found.extend(versions(scene, &roles));
-            found
+            let roles = ReplicationRoles::new(context, primary);
+            let mut findings = writer_findings(context, &roles, primary);
+            findings.extend(channels::channel_findings(context, &roles));
+            findings.extend(gtids::gtid_findings(context, &roles));
+            findings.extend(role_mismatch_findings(context, &roles));
+            findings.extend(check_promotable(context, &roles));
+            findings.extend(check_skipped_errors(context, &roles));
+            findings.extend(check_outside_replicas(context, &roles));
+            findings.extend(services::writer_service_findings(context, &roles));
+            findings.extend(check_replica_versions(context, &roles));
+            findings
         }
     }
 }
 
-/// Primary and replicas in one phrase, when that much is clear.
-pub(super) fn shape(scene: &Scene) -> Option<String> {
-    match &scene.topology {
+/// A phrase that names the primary and counts the replicas, if that much is clear.
+pub(super) fn replication_summary(context: &VerdictContext) -> Option<String> {
+    match &context.topology {
         Topology::Single => {
-            let (ordinal, server) = scene.up().next()?;
+            let (ordinal, server) = context.responding_servers().next()?;
             let mode = if server.read_only {
                 "is read-only"
             } else {
@@ -57,44 +61,57 @@ pub(super) fn shape(scene: &Scene) -> Option<String> {
             };
             Some(format!(
                 "{} is the only server and {mode}",
-                scene.pod_name(ordinal)
+                context.pod_name(ordinal)
             ))
         }
         Topology::Replication { primary } => {
-            let roles = Roles::of(scene, primary);
-            let existing = roles.replicas(scene).map(|(ordinal, _)| ordinal);
-            let all: BTreeSet<Ordinal> = scene
-                .wanted()
+            let roles = ReplicationRoles::new(context, primary);
+            let existing = roles.replicas(context).map(|(ordinal, _)| ordinal);
+            let expected_replicas: BTreeSet<Ordinal> = context
+                .desired_ordinals()
                 .chain(existing)
                 .filter(|ordinal| Some(*ordinal) != roles.primary)
                 .collect();
-            let running = roles
-                .replicas(scene)
-                .filter(|(_, server)| server.channels.iter().all(Channel::runs))
+            let running_count = roles
+                .replicas(context)
+                .filter(|(_, server)| server.channels.iter().all(ReplicationChannel::is_running))
                 .count();
-            let elsewhere = roles
-                .primary
-                .map_or(0, |primary| replicas_elsewhere(scene.seen, primary));
-            let head = match (roles.primary, primary) {
-                (Some(ordinal), _) if scene.standing(ordinal) == Standing::Up => {
-                    format!("primary {}", scene.pod_name(ordinal))
+            let outside_count = roles.primary.map_or(0, |primary| {
+                external_replica_count(context.snapshot, primary)
+            });
+
+            let primary_phrase = match (roles.primary, primary) {
+                (Some(ordinal), _)
+                    if context.availability(ordinal) == ServerAvailability::Responding =>
+                {
+                    format!("primary {}", context.pod_name(ordinal))
                 }
                 (None, Primary::Outside { host, .. }) => {
                     format!("primary {host} outside of this StatefulSet")
                 }
                 _ => return None,
             };
-            let own =
-                (!all.is_empty()).then(|| format!(", {running} of {} replicas running", all.len()));
-            let others = (elsewhere > 0)
-                .then(|| format!(", {} outside of this StatefulSet", replicas(elsewhere)));
-            Some([Some(head), own, others].into_iter().flatten().collect())
+
+            let mut phrases = vec![primary_phrase];
+            if !expected_replicas.is_empty() {
+                phrases.push(format!(
+                    "{running_count} of {} replicas running",
+                    expected_replicas.len()
+                ));
+            }
+            if outside_count > 0 {
+                phrases.push(format!(
+                    "{} outside of this StatefulSet",
+                    format_replica_count(outside_count)
+                ));
+            }
+            Some(phrases.join(", "))
         }
         Topology::Galera | Topology::Independent | Topology::Unknown { .. } => None,
     }
 }
 
-fn replicas(count: usize) -> String {
+fn format_replica_count(count: usize) -> String {
     if count == 1 {
         "1 replica".to_owned()
     } else {
@@ -102,64 +119,71 @@ fn replicas(count: usize) -> String {
     }
 }
 
-/// The roles of the servers.
-struct Roles<'a> {
-    /// The primary of the topology. Of a cluster with a source outside: the writable server that
-    /// passes its transactions on to the others.
+/// The replication roles of the servers that responded.
+struct ReplicationRoles<'a> {
+    /// The primary of the topology. In a cluster whose source is outside, it is the writable server
+    /// that passes the transactions on to the others.
     primary: Option<Ordinal>,
-    /// Writable servers that replicate from no other pod; nor from a server outside of the StatefulSet, unless others replicate from them.
+    /// Writable servers that replicate from no other pod. One that replicates from outside of the
+    /// StatefulSet counts only if others replicate from it.
     writers: Vec<Ordinal>,
     /// Writable servers that replicate in a circle.
     ring: Vec<Ordinal>,
-    /// The source of every channel.
-    sources: BTreeMap<Ordinal, Vec<(&'a Channel, Source)>>,
+    /// The channels of each server, each with its source.
+    sources: BTreeMap<Ordinal, Vec<(&'a ReplicationChannel, ReplicationSource)>>,
 }
 
-impl<'a> Roles<'a> {
-    fn of(scene: &Scene<'a>, told: &Primary) -> Self {
-        let sources: BTreeMap<Ordinal, Vec<(&Channel, Source)>> = scene
-            .up()
+impl<'a> ReplicationRoles<'a> {
+    fn new(context: &VerdictContext<'a>, topology_primary: &Primary) -> Self {
+        let sources: BTreeMap<Ordinal, Vec<(&ReplicationChannel, ReplicationSource)>> = context
+            .responding_servers()
             .map(|(ordinal, server)| {
-                let channels = server
-                    .channels
-                    .iter()
-                    .map(|channel| (channel, source_of(scene.seen, ordinal, channel)));
+                let channels = server.channels.iter().map(|channel| {
+                    (
+                        channel,
+                        resolve_channel_source(context.snapshot, ordinal, channel),
+                    )
+                });
                 (ordinal, channels.collect())
             })
             .collect();
+
         let is_source = |ordinal: &Ordinal| {
             sources
                 .values()
                 .flatten()
-                .any(|(_, source)| *source == Source::Pod(*ordinal))
+                .any(|(_, source)| *source == ReplicationSource::Pod(*ordinal))
         };
-        let follows = |ordinal: &Ordinal| {
-            let own = &sources[ordinal];
-            own.iter()
-                .any(|(_, source)| matches!(source, Source::Pod(_)))
-                || (!own.is_empty() && !is_source(ordinal))
+        let is_replica = |ordinal: &Ordinal| {
+            let channels = &sources[ordinal];
+            channels
+                .iter()
+                .any(|(_, source)| matches!(source, ReplicationSource::Pod(_)))
+                || (!channels.is_empty() && !is_source(ordinal))
         };
-        let writable: Vec<Ordinal> = scene
-            .up()
+        let writable: Vec<Ordinal> = context
+            .responding_servers()
             .filter(|(_, server)| !server.read_only)
             .map(|(ordinal, _)| ordinal)
             .collect();
         let writers: Vec<Ordinal> = writable
             .iter()
             .copied()
-            .filter(|ordinal| !follows(ordinal))
+            .filter(|ordinal| !is_replica(ordinal))
             .collect();
-        let primary = match (told, writers.as_slice()) {
+
+        let primary = match (topology_primary, writers.as_slice()) {
             (Primary::Pod(primary), _) => Some(*primary),
             (Primary::Outside { .. }, [only]) => Some(*only),
             _ => None,
         };
-        let ring = ring(scene.seen);
+        let ring = replication_ring(context.snapshot);
         let ring = if ring.iter().all(|ordinal| writable.contains(ordinal)) {
             ring
         } else {
             Vec::new()
         };
+
         Self {
             primary,
             writers,
@@ -169,103 +193,125 @@ impl<'a> Roles<'a> {
     }
 
     /// Servers that replicate from a pod or from a server outside, except the primary.
-    fn replicas(&self, scene: &Scene<'a>) -> impl Iterator<Item = (Ordinal, &'a Server)> + use<'a> {
+    fn replicas(
+        &self,
+        context: &VerdictContext<'a>,
+    ) -> impl Iterator<Item = (Ordinal, &'a Server)> + use<'a> {
         let primary = self.primary;
-        scene.up().filter(move |(ordinal, server)| {
-            Some(*ordinal) != primary && !server.channels.is_empty()
-        })
+        context
+            .responding_servers()
+            .filter(move |(ordinal, server)| {
+                Some(*ordinal) != primary && !server.channels.is_empty()
+            })
     }
 
-    fn primary_server(&self, scene: &Scene<'a>) -> Option<(Ordinal, &'a Server)> {
-        scene
-            .up()
+    fn primary_server(&self, context: &VerdictContext<'a>) -> Option<(Ordinal, &'a Server)> {
+        context
+            .responding_servers()
             .find(|(ordinal, _)| Some(*ordinal) == self.primary)
     }
 }
 
 /// Findings about writable servers: none, a read-only primary, more than one.
-fn writers(scene: &Scene, roles: &Roles, told: &Primary) -> Vec<Finding> {
-    let dispute = dispute_finding(scene.seen);
-    let mut found = Vec::new();
+fn writer_findings(
+    context: &VerdictContext,
+    roles: &ReplicationRoles,
+    topology_primary: &Primary,
+) -> Vec<Finding> {
+    let dispute = dispute_finding(context.snapshot);
+    let mut findings = Vec::new();
     if roles.writers.len() > 1 {
-        let names = scene.names(roles.writers.iter().copied());
+        let names = context.pod_names(roles.writers.iter().copied());
         let summary = format!(
             "{} accept writes: there is more than one primary",
-            list(&names)
+            join_with_and(&names)
         );
-        let mut finding = with_roles(scene, Finding::new(&rule::TWO_WRITABLE, summary), roles);
-        finding.next = match (&dispute, roles.primary) {
-            (Some(dispute), _) => dispute.next.clone(),
+        let mut finding =
+            with_role_evidence(context, Finding::new(&rule::TWO_WRITABLE, summary), roles);
+        finding.next_commands = match (&dispute, roles.primary) {
+            (Some(dispute), _) => dispute.next_commands.clone(),
             (None, Some(primary)) => {
                 let others = roles.writers.iter().filter(|writer| **writer != primary);
                 others
-                    .map(|other| read_only_command(scene.seen, *other))
+                    .map(|other| read_only_command(context.snapshot, *other))
                     .collect()
             }
             (None, None) => Vec::new(),
         };
-        found.push(finding.about(names));
+        findings.push(finding.with_pods(names));
     }
+
     if let Some(dispute) = dispute {
-        found.push(dispute);
-        return found;
+        findings.push(dispute);
+        return findings;
     }
     if !roles.ring.is_empty() {
-        found.push(circle(scene, roles));
-        return found;
+        findings.push(ring_finding(context, roles));
+        return findings;
     }
-    let writable = scene.names(
-        scene
-            .up()
+
+    let writable = context.pod_names(
+        context
+            .responding_servers()
             .filter(|(_, server)| !server.read_only)
             .map(|(ordinal, _)| ordinal),
     );
     let is_read_only = roles
-        .primary_server(scene)
+        .primary_server(context)
         .is_some_and(|(_, server)| server.read_only);
-    if (!writable.is_empty() && !is_read_only) || matches!(told, Primary::Outside { .. }) {
-        found.extend(follower(scene, roles));
-        return found;
+    if (!writable.is_empty() && !is_read_only)
+        || matches!(topology_primary, Primary::Outside { .. })
+    {
+        findings.extend(check_primary_has_source(context, roles));
+        return findings;
     }
-    let hidden: Vec<String> = scene.names(
-        scene
-            .wanted()
-            .filter(|ordinal| matches!(scene.standing(*ordinal), Standing::Unseen(_))),
-    );
+
+    let unqueried: Vec<String> = context.pod_names(context.desired_ordinals().filter(|ordinal| {
+        matches!(
+            context.availability(*ordinal),
+            ServerAvailability::Unknown(_)
+        )
+    }));
     let primary = roles.primary;
-    let standing = primary.map(|ordinal| scene.standing(ordinal));
-    let finding = match (primary, standing) {
+    let availability = primary.map(|ordinal| context.availability(ordinal));
+    let finding = match (primary, availability) {
         // The operator would revert what MDB302 advises; another finding explains that.
-        (Some(_), Some(Standing::Up)) if scene.is_kept_read_only() => return found,
-        (Some(ordinal), Some(Standing::Up)) => {
-            let name = scene.pod_name(ordinal);
+        (Some(_), Some(ServerAvailability::Responding))
+            if context.is_in_read_only_maintenance() =>
+        {
+            return findings;
+        }
+        (Some(ordinal), Some(ServerAvailability::Responding)) => {
+            let name = context.pod_name(ordinal);
             let summary = if writable.is_empty() {
                 format!("{name}, the primary, is read-only: no server accepts writes")
             } else {
-                let accept = verb(&writable, "its replica accepts", "its replicas accept");
+                let accept =
+                    singular_or_plural(&writable, "its replica accepts", "its replicas accept");
                 format!(
                     "{name}, the primary, is read-only, while {accept} writes ({})",
-                    list(&writable)
+                    join_with_and(&writable)
                 )
             };
             Finding {
-                next: writable_commands(scene, ordinal),
+                next_commands: make_writable_commands(context, ordinal),
                 ..Finding::new(&rule::PRIMARY_READ_ONLY, summary)
             }
         }
-        // It could not be queried, so its state is unknown: a finding 9xx reports that.
-        (Some(_), Some(Standing::Unseen(_))) => return found,
+        // The primary could not be queried, so its state is unknown: a finding `MDB9xx` reports
+        // that.
+        (Some(_), Some(ServerAvailability::Unknown(_))) => return findings,
         (Some(ordinal), _) => {
             let summary = format!(
                 "no primary: {}, the source of the replicas, is down",
-                scene.pod_name(ordinal)
+                context.pod_name(ordinal)
             );
             let finding = Finding::new(&rule::NO_PRIMARY, summary);
-            let is_operated = scene.seen.objects.manager.view().is_some();
-            if is_operated {
+            let has_operator = context.snapshot.objects.manager.operator_view().is_some();
+            if has_operator {
                 finding
             } else {
-                finding.plugin(&format!("failover {}", scene.seen.target.name))
+                finding.suggest_plugin(&format!("failover {}", context.snapshot.target.name))
             }
         }
         (None, _) => Finding::new(
@@ -273,144 +319,164 @@ fn writers(scene: &Scene, roles: &Roles, told: &Primary) -> Vec<Finding> {
             "no primary: no server that responds accepts writes",
         ),
     };
-    let mut finding = with_roles(scene, finding, roles);
-    for name in &hidden {
-        finding = finding.seen(format!("server of {name}"), "could not be queried");
+
+    let mut finding = with_role_evidence(context, finding, roles);
+    for name in &unqueried {
+        finding = finding.with_evidence(format!("server of {name}"), "could not be queried");
     }
-    found.push(finding.about(primary.map(|ordinal| scene.pod_name(ordinal))));
-    found
+    findings.push(finding.with_pods(primary.map(|ordinal| context.pod_name(ordinal))));
+    findings
 }
 
-/// The commands that make a read-only primary the only writable server. Empty: mariadb-operator or
-/// an unfinished operation is in charge, or another server has transactions that it lacks.
-fn writable_commands(scene: &Scene, primary: Ordinal) -> Vec<NextCommand> {
-    let objects = &scene.seen.objects;
-    let journal = objects.undertaking.known();
+/// The commands that make a read-only primary the only writable server. Empty if mariadb-operator
+/// or an unfinished operation is in charge, or another server has transactions that the primary
+/// lacks.
+fn make_writable_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
+    let objects = &context.snapshot.objects;
+    let journal = objects.journal_summary.known();
     let has_source =
         |(ordinal, server): (Ordinal, &Server)| ordinal == primary && !server.channels.is_empty();
-    if objects.manager.view().is_some()
-        || journal.is_ok_and(|journal| journal.unfinished.is_some())
-        || scene.up().any(has_source)
-        || !servers_ahead_of(scene.seen, primary).is_empty()
+    if objects.manager.operator_view().is_some()
+        || journal.is_ok_and(|journal| journal.unfinished_operation.is_some())
+        || context.responding_servers().any(has_source)
+        || !servers_ahead_of(context.snapshot, primary).is_empty()
     {
         return Vec::new();
     }
 
-    let (name, pod) = (&scene.seen.target.name, scene.pod_name(primary));
-    scene
-        .up()
+    let name = &context.snapshot.target.name;
+    let pod = context.pod_name(primary);
+    context
+        .responding_servers()
         .filter(|(_, server)| !server.read_only)
-        .map(|(ordinal, _)| read_only_command(scene.seen, ordinal))
-        .chain([NextCommand::write(name, &pod, "SET GLOBAL read_only = OFF")])
+        .map(|(ordinal, _)| read_only_command(context.snapshot, ordinal))
+        .chain([NextCommand::sql_write(
+            name,
+            &pod,
+            "SET GLOBAL read_only = OFF",
+        )])
         .collect()
 }
 
-/// Read-only or not, and the sources, of every server.
-fn with_roles(scene: &Scene, mut finding: Finding, roles: &Roles) -> Finding {
-    for (ordinal, server) in scene.up() {
-        let name = scene.pod_name(ordinal);
-        finding = finding.seen(
+/// Adds `read_only` and the sources of every server as evidence.
+fn with_role_evidence(
+    context: &VerdictContext,
+    mut finding: Finding,
+    roles: &ReplicationRoles,
+) -> Finding {
+    for (ordinal, server) in context.responding_servers() {
+        let name = context.pod_name(ordinal);
+        finding = finding.with_evidence(
             format!("read_only on {name}"),
             if server.read_only { "ON" } else { "OFF" },
         );
         for (channel, _) in &roles.sources[&ordinal] {
-            finding = finding.seen(format!("Master_Host on {name}"), &channel.source_host);
+            finding = finding.with_evidence(format!("Master_Host on {name}"), &channel.source_host);
         }
     }
     finding
 }
 
-/// Writable servers, each of which replicates from the next one.
-fn circle(scene: &Scene, roles: &Roles) -> Finding {
-    let names = scene.names(roles.ring.iter().copied());
-    let way: Vec<&str> = names
+/// The finding for writable servers that each replicate from the next one.
+fn ring_finding(context: &VerdictContext, roles: &ReplicationRoles) -> Finding {
+    let names = context.pod_names(roles.ring.iter().copied());
+    let ring_path: Vec<&str> = names
         .iter()
         .chain(names.first())
         .map(String::as_str)
         .collect();
     let summary = format!(
         "{} replicate in a ring and all accept writes ({})",
-        list(&names),
-        way.join(" from ")
+        join_with_and(&names),
+        ring_path.join(" from ")
     );
-    with_roles(scene, Finding::new(&rule::CIRCLE, summary), roles).about(names)
+    with_role_evidence(context, Finding::new(&rule::WRITABLE_RING, summary), roles).with_pods(names)
 }
 
-/// A primary that replicates from another pod.
-fn follower(scene: &Scene, roles: &Roles) -> Option<Finding> {
+/// The finding for a primary that replicates from another pod.
+fn check_primary_has_source(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
     let primary = roles.primary?;
-    let followed = roles
-        .sources
-        .get(&primary)?
-        .iter()
-        .find_map(|(channel, source)| match source {
-            Source::Pod(pod) => Some((*channel, *pod)),
-            Source::Outside { .. } | Source::Unclear => None,
-        });
-    let (channel, pod) = followed?;
-    let name = scene.pod_name(primary);
+    let pod_source =
+        roles
+            .sources
+            .get(&primary)?
+            .iter()
+            .find_map(|(channel, source)| match source {
+                ReplicationSource::Pod(pod) => Some((*channel, *pod)),
+                ReplicationSource::Outside { .. } | ReplicationSource::Unclear => None,
+            });
+    let (channel, pod) = pod_source?;
+
+    let name = context.pod_name(primary);
     let summary = format!(
         "{name} accepts the writes and itself replicates from {}",
-        scene.pod_name(pod)
+        context.pod_name(pod)
     );
-    let finding = Finding::new(&rule::RING, summary)
-        .seen(format!("Master_Host on {name}"), &channel.source_host);
-    Some(finding.about([name]))
+    let finding = Finding::new(&rule::PRIMARY_HAS_SOURCE, summary)
+        .with_evidence(format!("Master_Host on {name}"), &channel.source_host);
+    Some(finding.with_pods([name]))
 }
 
-/// Servers that do not replicate, and replicas that accept writes.
-fn bystanders(scene: &Scene, roles: &Roles) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let idle = |(ordinal, server): &(Ordinal, &Server)| {
+/// Findings for servers that do not replicate, replicas that accept writes, and servers that start
+/// writable.
+fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let is_detached = |(ordinal, server): &(Ordinal, &Server)| {
         roles.primary.is_some_and(|primary| primary != *ordinal)
             && server.channels.is_empty()
             && server.read_only
     };
-    found.extend(tell(
-        scene,
+    findings.extend(finding_for_servers(
+        context,
         &rule::NOT_REPLICATING,
         [
             "does not replicate from any server",
             "do not replicate from any server",
         ],
-        scene.up().filter(idle),
+        context.responding_servers().filter(is_detached),
         |server| ("gtid_current_pos", server.gtid.current_pos.to_string()),
     ));
-    let writes = |(ordinal, server): &(Ordinal, &Server)| {
+
+    let is_writable_replica = |(ordinal, server): &(Ordinal, &Server)| {
         !server.read_only
             && !roles.writers.contains(ordinal)
             && !roles.ring.contains(ordinal)
             && roles.primary != Some(*ordinal)
     };
-    let writable_replicas = tell(
-        scene,
+    let writable_replicas = finding_for_servers(
+        context,
         &rule::WRITABLE_REPLICA,
         [
             "is a replica but accepts writes",
             "are replicas but accept writes",
         ],
-        scene.up().filter(writes),
+        context.responding_servers().filter(is_writable_replica),
         |_| ("read_only", "OFF".to_owned()),
     );
-    found.extend(writable_replicas.map(|finding| {
-        let replicas = scene.up().filter(writes);
-        let next = replicas.map(|(ordinal, _)| read_only_command(scene.seen, ordinal));
-        Finding {
-            next: next.collect(),
-            ..finding
-        }
-    }));
-    let options = |ordinal: Ordinal| scene.files(ordinal).and_then(|disk| disk.starts_read_only);
-    let returns = |(ordinal, server): &(Ordinal, &Server)| {
-        server.read_only && options(*ordinal) == Some(false)
+    if let Some(mut finding) = writable_replicas {
+        finding.next_commands = context
+            .responding_servers()
+            .filter(is_writable_replica)
+            .map(|(ordinal, _)| read_only_command(context.snapshot, ordinal))
+            .collect();
+        findings.push(finding);
+    }
+
+    let starts_read_only = |ordinal: Ordinal| {
+        context
+            .files(ordinal)
+            .and_then(|disk| disk.starts_read_only)
+    };
+    let restarts_writable = |(ordinal, server): &(Ordinal, &Server)| {
+        server.read_only && starts_read_only(*ordinal) == Some(false)
     };
     // With a working operator, this applies to all of them, and MDB523 reports it.
     let replicas = roles
-        .replicas(scene)
-        .filter(returns)
-        .filter(|_| !scene.is_kept_by_operator());
-    found.extend(tell(
-        scene,
+        .replicas(context)
+        .filter(restarts_writable)
+        .filter(|_| !context.operator_configures_replicas());
+    findings.extend(finding_for_servers(
+        context,
         &rule::RESTARTS_WRITABLE,
         [
             "would be writable after its next start",
@@ -424,161 +490,175 @@ fn bystanders(scene: &Scene, roles: &Roles) -> Vec<Finding> {
             )
         },
     ));
-    let primary = roles.primary_server(scene).into_iter();
-    let starts_writable =
-        primary.filter(|(ordinal, server)| !server.read_only && options(*ordinal) == Some(false));
-    found.extend(tell(
-        scene,
+
+    let primary = roles.primary_server(context).into_iter();
+    let starts_writable = primary
+        .filter(|(ordinal, server)| !server.read_only && starts_read_only(*ordinal) == Some(false));
+    findings.extend(finding_for_servers(
+        context,
         &rule::PRIMARY_STARTS_WRITABLE,
         ["is writable after each start", ""],
         starts_writable,
         |_| ("read_only by its start options", "OFF".to_owned()),
     ));
-    found
+
+    findings
 }
 
-/// One finding about all servers of an iterator, if there are any.
-fn tell<'a>(
-    scene: &Scene,
+/// One finding about all of these servers, if there are any. `phrases` has the singular and the
+/// plural of the summary.
+fn finding_for_servers<'a>(
+    context: &VerdictContext,
     rule: &'static Rule,
-    says: [&'static str; 2],
+    phrases: [&'static str; 2],
     servers: impl Iterator<Item = (Ordinal, &'a Server)>,
     evidence: impl Fn(&Server) -> (&'static str, String),
 ) -> Option<Finding> {
     let servers: Vec<(Ordinal, &Server)> = servers.collect();
-    let names = scene.names(servers.iter().map(|(ordinal, _)| *ordinal));
+    let names = context.pod_names(servers.iter().map(|(ordinal, _)| *ordinal));
     let mut finding = Finding::new(
         rule,
-        format!("{} {}", list(&names), verb(&names, says[0], says[1])),
+        format!(
+            "{} {}",
+            join_with_and(&names),
+            singular_or_plural(&names, phrases[0], phrases[1])
+        ),
     );
     for (name, (_, server)) in names.iter().zip(&servers) {
-        let (what, value) = evidence(server);
-        finding = finding.seen(format!("{what} on {name}"), value);
+        let (source, value) = evidence(server);
+        finding = finding.with_evidence(format!("{source} on {name}"), value);
     }
-    (!names.is_empty()).then(|| finding.about(names))
+    (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
-/// Settings that prevent the promotion of a replica.
-fn settings(scene: &Scene, roles: &Roles) -> Option<Finding> {
+/// The finding for replicas whose binary log settings prevent their promotion.
+fn check_promotable(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
     // A replica that the operator promotes starts a binary log of its own.
-    let kept = scene.is_kept_by_operator();
-    let mute = |(_, server): &(Ordinal, &Server)| {
-        !(server.binlog.enabled && (server.binlog.logs_replicated || kept))
+    let is_operator_managed = context.operator_configures_replicas();
+    let lacks_binlog = |(_, server): &(Ordinal, &Server)| {
+        !(server.binlog.is_enabled && (server.binlog.logs_replica_updates || is_operator_managed))
     };
-    tell(
-        scene,
+    finding_for_servers(
+        context,
         &rule::NOT_A_CANDIDATE,
         ["cannot be promoted", "cannot be promoted"],
-        roles.replicas(scene).filter(mute),
+        roles.replicas(context).filter(lacks_binlog),
         |server| {
-            let on = |switch: bool| if switch { "ON" } else { "OFF" };
+            let on_off = |is_on: bool| if is_on { "ON" } else { "OFF" };
             (
                 "log_bin, log_slave_updates",
                 format!(
                     "{}, {}",
-                    on(server.binlog.enabled),
-                    on(server.binlog.logs_replicated)
+                    on_off(server.binlog.is_enabled),
+                    on_off(server.binlog.logs_replica_updates)
                 ),
             )
         },
     )
 }
 
-/// Replicas that skip errors: changes that failed on them are missing there.
-fn skips_errors(scene: &Scene, roles: &Roles) -> Option<Finding> {
-    let skips = |(_, server): &(Ordinal, &Server)| !server.skips_errors.is_empty();
-    tell(
-        scene,
+/// The finding for replicas that skip errors: changes that failed on them are missing there.
+fn check_skipped_errors(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
+    let skips = |(_, server): &(Ordinal, &Server)| !server.error_skipping_settings.is_empty();
+    finding_for_servers(
+        context,
         &rule::SKIPS_ERRORS,
         [
             "skips replication errors: its rows may differ",
             "skip replication errors: their rows may differ",
         ],
-        roles.replicas(scene).filter(skips),
-        |server| ("settings that skip errors", server.skips_errors.join(", ")),
+        roles.replicas(context).filter(skips),
+        |server| {
+            (
+                "settings that skip errors",
+                server.error_skipping_settings.join(", "),
+            )
+        },
     )
 }
 
-/// Replicas that belong to another StatefulSet, or to none.
-fn elsewhere(scene: &Scene, roles: &Roles) -> Option<Finding> {
-    let (ordinal, server) = roles.primary_server(scene)?;
-    let (name, count) = (
-        scene.pod_name(ordinal),
-        replicas_elsewhere(scene.seen, ordinal),
-    );
+/// The finding for replicas of the primary that belong to another StatefulSet, or to none.
+fn check_outside_replicas(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
+    let (ordinal, server) = roles.primary_server(context)?;
+    let name = context.pod_name(ordinal);
+    let count = external_replica_count(context.snapshot, ordinal);
+
     let summary = format!(
         "{name} is the primary of {} outside of this StatefulSet",
-        replicas(count)
+        format_replica_count(count)
     );
-    let mut finding = Finding::new(&rule::REPLICAS_ELSEWHERE, summary).seen(
+    let mut finding = Finding::new(&rule::REPLICAS_ELSEWHERE, summary).with_evidence(
         format!("Slaves_connected on {name}"),
         server.replicas_connected,
     );
     for host in &server.replica_hosts {
-        finding = finding.seen(
+        finding = finding.with_evidence(
             format!("replica of {name}"),
             format!("{}, server_id {}", host.host, host.server_id),
         );
     }
-    (count > 0).then(|| finding.about([name]))
+
+    (count > 0).then(|| finding.with_pods([name]))
 }
 
-fn versions(scene: &Scene, roles: &Roles) -> Option<Finding> {
-    let primary = roles.primary_server(scene);
-    let older = |(_, server): &(Ordinal, &Server)| {
+fn check_replica_versions(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
+    let primary = roles.primary_server(context);
+    let is_older = |(_, server): &(Ordinal, &Server)| {
         primary.is_some_and(|(_, primary)| {
             (server.version.major, server.version.minor)
                 < (primary.version.major, primary.version.minor)
         })
     };
-    tell(
-        scene,
+    finding_for_servers(
+        context,
         &rule::OLDER_THAN_SOURCE,
         ["is older than the primary", "are older than the primary"],
-        roles.replicas(scene).filter(older),
+        roles.replicas(context).filter(is_older),
         |server| ("version", server.version.text.clone()),
     )
-    .or_else(|| mixed_versions(scene, &rule::MIXED_VERSIONS))
+    .or_else(|| check_mixed_versions(context, &rule::MIXED_VERSIONS))
 }
 
-fn read_only_alone(scene: &Scene) -> Option<Finding> {
-    let (ordinal, _) = scene
-        .up()
-        .find(|(_, server)| server.read_only && !scene.is_kept_read_only())?;
-    let name = scene.pod_name(ordinal);
+fn check_single_read_only(context: &VerdictContext) -> Option<Finding> {
+    let (ordinal, _) = context
+        .responding_servers()
+        .find(|(_, server)| server.read_only && !context.is_in_read_only_maintenance())?;
+    let name = context.pod_name(ordinal);
     let finding = Finding::new(
         &rule::PRIMARY_READ_ONLY,
         format!("{name} is read-only: no server accepts writes"),
     );
-    let mut finding = finding.seen(format!("read_only on {name}"), "ON");
-    finding.next = writable_commands(scene, ordinal);
-    Some(finding.about([name]))
+    let mut finding = finding.with_evidence(format!("read_only on {name}"), "ON");
+    finding.next_commands = make_writable_commands(context, ordinal);
+    Some(finding.with_pods([name]))
 }
 
-/// Several servers that do not replicate from each other.
-fn independent(scene: &Scene) -> Option<Finding> {
-    let names: BTreeSet<String> = scene
-        .up()
-        .map(|(ordinal, _)| scene.pod_name(ordinal))
+/// The finding for several servers that do not replicate from each other.
+fn check_independent_servers(context: &VerdictContext) -> Option<Finding> {
+    let names: BTreeSet<String> = context
+        .responding_servers()
+        .map(|(ordinal, _)| context.pod_name(ordinal))
         .collect();
     let names: Vec<String> = names.into_iter().collect();
+
     let mut finding = Finding::new(
         &rule::INDEPENDENT,
         format!(
             "{} are independent servers: nothing replicates",
-            list(&names)
+            join_with_and(&names)
         ),
     );
-    for (ordinal, server) in scene.up() {
+    for (ordinal, server) in context.responding_servers() {
         let mode = if server.read_only { "ON" } else { "OFF" };
         let value = format!("none, {mode}, {}", server.gtid.binlog_pos);
-        finding = finding.seen(
+        finding = finding.with_evidence(
             format!(
                 "replication channels, read_only, gtid_binlog_pos on {}",
-                scene.pod_name(ordinal)
+                context.pod_name(ordinal)
             ),
             value,
         );
     }
-    (names.len() > 1).then(|| finding.about(names))
+
+    (names.len() > 1).then(|| finding.with_pods(names))
 }

@@ -4,57 +4,62 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::replication as rule;
-use crate::decide::verdict::scene::{Scene, list};
+use crate::decide::verdict::context::{VerdictContext, join_with_and};
 use crate::model::writer_service::writer_services;
 
-use super::Roles;
+use super::ReplicationRoles;
 
-pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
-    let Some((primary, _)) = roles.primary_server(scene) else {
+pub(super) fn writer_service_findings(
+    context: &VerdictContext,
+    roles: &ReplicationRoles,
+) -> Vec<Finding> {
+    let Some((primary, _)) = roles.primary_server(context) else {
         return Vec::new();
     };
-    let primary = scene.pod_name(primary);
-    let Ok(slices) = scene.seen.objects.endpoint_slices.known() else {
+    let primary = context.pod_name(primary);
+    let Ok(slices) = context.snapshot.objects.endpoint_slices.known() else {
         return Vec::new();
     };
-    let mut found = Vec::new();
-    for service in writer_services(scene.seen) {
-        let ready: BTreeSet<&String> = slices
+
+    let mut findings = Vec::new();
+    for service in writer_services(context.snapshot) {
+        let ready_pods: BTreeSet<&String> = slices
             .iter()
             .filter(|slice| slice.service == service.name)
             .flat_map(|slice| &slice.endpoints)
-            .filter(|(_, ready)| **ready)
+            .filter(|(_, is_ready)| **is_ready)
             .map(|(pod, _)| pod)
             .collect();
-        let leads_elsewhere = ready.iter().any(|pod| **pod != primary);
+        let leads_elsewhere = ready_pods.iter().any(|pod| **pod != primary);
         if leads_elsewhere {
-            let pods: Vec<&String> = ready.into_iter().collect();
+            let pods: Vec<&String> = ready_pods.into_iter().collect();
             let summary = format!(
                 "Service {} sends writers to {}; the primary is {primary}",
                 service.name,
-                list(&pods)
+                join_with_and(&pods)
             );
             let selector: Vec<String> = service
                 .selector
                 .iter()
                 .map(|(key, value)| format!("{key}={value}"))
                 .collect();
-            found.push(
+            findings.push(
                 Finding::new(&rule::SERVICE_ELSEWHERE, summary)
-                    .seen(
+                    .with_evidence(
                         format!("selector of service/{}", service.name),
                         selector.join(","),
                     )
-                    .seen(
+                    .with_evidence(
                         format!("ready endpoints of service/{}", service.name),
-                        list(&pods),
+                        join_with_and(&pods),
                     )
-                    .kubectl(&format!(
+                    .suggest_kubectl(&format!(
                         "get endpointslices -l kubernetes.io/service-name={}",
                         service.name
                     )),
             );
         }
     }
-    found
+
+    findings
 }

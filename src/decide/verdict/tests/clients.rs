@@ -1,191 +1,212 @@
 use crate::decide::rules::kubernetes as rule;
-use crate::decide::verdict::State;
-use crate::model::fact::Obstacle;
+use crate::decide::verdict::ClusterState;
+use crate::model::fact::SqlObstacle;
+use crate::model::journal_summary::{
+    ClientIdentity, JournalSummary, StopRecord, UnfinishedOperation,
+};
 use crate::model::kubernetes::VolumeSource;
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{files_of, healthy_galera, healthy_replication, server_of, single};
-use crate::model::undertaking::{StoppedBy, Undertaking, Unfinished, Who};
+use crate::model::testing::{
+    healthy_galera, healthy_replication, member_files_mut, server_report_mut,
+    single_server_snapshot,
+};
 
 use super::*;
 
-pub(super) fn cases() -> Vec<Case> {
+pub(super) fn client_cases() -> Vec<RuleCase> {
     vec![
-        Case {
+        RuleCase {
             rule: &rule::CONNECTIONS_USED_UP,
-            base: single,
+            base: single_server_snapshot,
             // Our own connection is the additional one, which is reserved for administrators.
-            hit: |seen| server_of(seen, 0).connections.now = 152,
-            miss: |seen| server_of(seen, 0).connections.now = 151,
+            trigger: |snapshot| server_report_mut(snapshot, 0).connections.current = 152,
+            near_miss: |snapshot| server_report_mut(snapshot, 0).connections.current = 151,
         },
-        Case {
+        RuleCase {
             rule: &rule::FEW_CONNECTIONS_LEFT,
-            base: single,
-            hit: |seen| server_of(seen, 0).connections.now = 145,
-            miss: |seen| server_of(seen, 0).connections.now = 140,
+            base: single_server_snapshot,
+            trigger: |snapshot| server_report_mut(snapshot, 0).connections.current = 145,
+            near_miss: |snapshot| server_report_mut(snapshot, 0).connections.current = 140,
         },
-        Case {
+        RuleCase {
             rule: &rule::ACCEPTS_NO_NETWORK,
             base: healthy_replication,
-            hit: |seen| server_of(seen, 1).access.bind_address = Some("127.0.0.1".to_owned()),
-            miss: |seen| {
-                server_of(seen, 1).access.bind_address = Some("127.0.0.1".to_owned());
-                seen.objects.stateful_set.layout.proxied = true;
+            trigger: |snapshot| {
+                server_report_mut(snapshot, 1).access.bind_address = Some("127.0.0.1".to_owned());
+            },
+            near_miss: |snapshot| {
+                server_report_mut(snapshot, 1).access.bind_address = Some("127.0.0.1".to_owned());
+                snapshot.objects.stateful_set.layout.has_sql_proxy = true;
             },
         },
-        Case {
-            rule: &rule::TAKES_NO_WRITES,
-            base: single,
-            hit: |seen| server_of(seen, 0).access.innodb_force_recovery = 4,
-            miss: |seen| server_of(seen, 0).access.innodb_force_recovery = 3,
+        RuleCase {
+            rule: &rule::REJECTS_WRITES,
+            base: single_server_snapshot,
+            trigger: |snapshot| server_report_mut(snapshot, 0).access.innodb_force_recovery = 4,
+            near_miss: |snapshot| server_report_mut(snapshot, 0).access.innodb_force_recovery = 3,
         },
-        Case {
+        RuleCase {
             rule: &rule::SERVER_DIED,
-            base: single,
-            hit: die,
-            miss: |seen| quiet(seen, 0),
+            base: single_server_snapshot,
+            trigger: kill_server_process,
+            near_miss: |snapshot| close_sql_socket(snapshot, 0),
         },
-        Case {
+        RuleCase {
             rule: &rule::OPERATION_UNFINISHED,
             base: healthy_galera,
-            hit: |seen| seen.objects.undertaking = Fact::Known(unfinished(None)),
-            miss: nothing,
+            trigger: |snapshot| {
+                snapshot.objects.journal_summary = Fact::Known(unfinished_recovery(None));
+            },
+            near_miss: no_change,
         },
     ]
 }
 
-/// The only server has ended, but its container still runs.
-fn die(seen: &mut Snapshot) {
-    quiet(seen, 0);
-    let files = files_of(seen, 0);
-    (files.process, files.died) = (crate::model::disk::ServerProcess::None, true);
+/// Ends the only server, while its container keeps running.
+fn kill_server_process(snapshot: &mut Snapshot) {
+    close_sql_socket(snapshot, 0);
+    let files = member_files_mut(snapshot, 0);
+    (files.process, files.has_server_exited) =
+        (crate::model::disk::ServerProcess::NotRunning, true);
 }
 
-fn unfinished(holder: Option<&str>) -> Undertaking {
-    let holder = holder.map(|who| Who {
-        who: who.to_owned(),
+fn unfinished_recovery(holder: Option<&str>) -> JournalSummary {
+    let holder = holder.map(|who| ClientIdentity {
+        user_at_host: who.to_owned(),
     });
-    let unfinished = Unfinished {
+    let unfinished = UnfinishedOperation {
         goal: "recover".to_owned(),
-        started: at(-300),
-        renewed: at(-5),
+        started_at: time_at(-300),
+        renewed_at: time_at(-5),
         holder,
     };
-    Undertaking {
-        unfinished: Some(unfinished),
-        ..Undertaking::default()
+    JournalSummary {
+        unfinished_operation: Some(unfinished),
+        ..JournalSummary::default()
     }
 }
 
-/// Headline, and the first command of the first finding.
-fn told(seen: &Snapshot) -> (String, String) {
-    let answer = verdict(seen);
-    let crate::decide::finding::NextCommand::Plugin(words) = &answer.findings[0].next[0] else {
-        panic!("{answer:#?}")
+/// The headline, and the first command of the first finding.
+fn headline_and_command(snapshot: &Snapshot) -> (String, String) {
+    let result = compute_verdict(snapshot);
+    let crate::decide::finding::NextCommand::Plugin(words) = &result.findings[0].next_commands[0]
+    else {
+        panic!("{result:#?}")
     };
-    (answer.headline, words.join(" "))
+    (result.headline, words.join(" "))
 }
 
 #[test]
 fn a_cluster_that_refuses_all_clients_is_critical() {
     type Change = fn(&mut Snapshot);
-    let cases: [(Change, &str); 5] = [
+    let client_cases: [(Change, &str); 5] = [
         (
-            |seen| server_of(seen, 0).connections.now = 152,
+            |snapshot| server_report_mut(snapshot, 0).connections.current = 152,
             "db-0 refuses new clients: all 151 connections are in use",
         ),
         (
-            |seen| obstruct(seen, 0, Obstacle::TooManyConnections),
+            |snapshot| obstruct_sql(snapshot, 0, SqlObstacle::TooManyConnections),
             "db-0 refuses new clients: all its connections are in use",
         ),
         (
-            |seen| server_of(seen, 0).access.skip_networking = true,
+            |snapshot| server_report_mut(snapshot, 0).access.skip_networking = true,
             "db-0 accepts connections from its own pod only, so no client can connect (skip_networking: ON)",
         ),
         (
-            |seen| server_of(seen, 0).access.innodb_read_only = true,
+            |snapshot| server_report_mut(snapshot, 0).access.innodb_read_only = true,
             "db-0 accepts no writes (innodb_read_only: ON)",
         ),
         (
-            die,
+            kill_server_process,
             "the server of db-0 has died, but its container still runs",
         ),
     ];
-    for (change, says) in cases {
-        let mut seen = single();
-        change(&mut seen);
-        let answer = verdict(&seen);
-        assert_eq!(answer.state, State::Critical, "{answer:#?}");
+
+    for (change, expected) in client_cases {
+        let mut snapshot = single_server_snapshot();
+        change(&mut snapshot);
+        let result = compute_verdict(&snapshot);
+        assert_eq!(result.state, ClusterState::Critical, "{result:#?}");
         assert!(
-            answer.headline.starts_with(&format!("Critical: {says}")),
+            result
+                .headline
+                .starts_with(&format!("Critical: {expected}")),
             "{}",
-            answer.headline
+            result.headline
         );
     }
+
     // The others serve.
-    let mut seen = healthy_galera();
-    server_of(&mut seen, 1).access.skip_networking = true;
-    assert_eq!(verdict(&seen).state, State::Degraded);
+    let mut snapshot = healthy_galera();
+    server_report_mut(&mut snapshot, 1).access.skip_networking = true;
+    assert_eq!(compute_verdict(&snapshot).state, ClusterState::Degraded);
 }
 
 #[test]
 fn while_an_image_prepares_its_database_the_server_is_starting() {
-    let mut seen = single();
-    server_of(&mut seen, 0).access.skip_networking = true;
-    files_of(&mut seen, 0).preparing = true;
-    pod_of(&mut seen, 0).ready = false;
-    assert_eq!(alarms(&seen), ["MDB109"]);
+    let mut snapshot = single_server_snapshot();
+    server_report_mut(&mut snapshot, 0).access.skip_networking = true;
+    member_files_mut(&mut snapshot, 0).is_init_server = true;
+    pod_of(&mut snapshot, 0).is_ready = false;
+    assert_eq!(warning_codes(&snapshot), ["MDB109"]);
 }
 
 #[test]
 fn the_command_for_a_dead_server_never_deletes_its_data() {
-    let next = |change: fn(&mut Snapshot)| {
-        let mut seen = single();
-        die(&mut seen);
-        change(&mut seen);
-        let found = verdict(&seen)
+    let commands_after = |change: fn(&mut Snapshot)| {
+        let mut snapshot = single_server_snapshot();
+        kill_server_process(&mut snapshot);
+        change(&mut snapshot);
+        let found = compute_verdict(&snapshot)
             .findings
             .into_iter()
             .find(|finding| finding.rule == &rule::SERVER_DIED)
             .unwrap();
-        format!("{:?}", found.next)
+        format!("{:?}", found.next_commands)
     };
+
     assert!(
-        next(nothing).contains(r#""restart", "db", "--pod", "db-0""#),
+        commands_after(no_change).contains(r#""restart", "db", "--pod", "db-0""#),
         "{}",
-        next(nothing)
+        commands_after(no_change)
     );
-    let lost =
-        next(|seen| seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir);
+
+    let lost = commands_after(|snapshot| {
+        snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+    });
     assert!(!lost.contains("restart") && lost.contains("cp"), "{lost}");
 }
 
 #[test]
 fn a_stateful_set_at_0_shows_the_reason() {
-    let with = |undertaking: Undertaking| {
-        let mut seen = single();
-        kubernetes::scale_to_zero(&mut seen);
-        seen.objects.undertaking = Fact::Known(undertaking);
-        told(&seen)
+    let with_undertaking = |undertaking: JournalSummary| {
+        let mut snapshot = single_server_snapshot();
+        kubernetes::scale_to_zero(&mut snapshot);
+        snapshot.objects.journal_summary = Fact::Known(undertaking);
+        headline_and_command(&snapshot)
     };
-    let (headline, next) = with(unfinished(None));
+
+    let (headline, next) = with_undertaking(unfinished_recovery(None));
     assert_eq!(
         headline,
         "Critical: StatefulSet db is scaled to 0: no server runs; `galera recover`, started 5 min ago, is unfinished"
     );
     assert_eq!(next, "operation resume db");
-    let (headline, next) = with(unfinished(Some("eve@laptop")));
+
+    let (headline, next) = with_undertaking(unfinished_recovery(Some("eve@laptop")));
     assert!(
         headline.contains("started 5 min ago by eve@laptop, is unfinished"),
         "{headline}"
     );
     assert_eq!(next, "operation show db", "it is still running");
-    let stopped = StoppedBy {
-        at: at(-7200),
-        by: "eve@laptop".to_owned(),
+
+    let stopped = StopRecord {
+        stopped_at: time_at(-7200),
+        stopped_by: "eve@laptop".to_owned(),
     };
-    let (headline, next) = with(Undertaking {
+    let (headline, next) = with_undertaking(JournalSummary {
         stopped: Some(stopped),
-        ..Undertaking::default()
+        ..JournalSummary::default()
     });
     assert!(
         headline.ends_with("no server runs; eve@laptop stopped it 2 h ago"),

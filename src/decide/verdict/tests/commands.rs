@@ -1,21 +1,21 @@
 //! The conditions under which a finding prints a command that has no checks of its own.
 
+use crate::decide::compute_verdict;
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::kubernetes::SERVER_HANGS;
-use crate::decide::verdict;
-use crate::model::fact::Obstacle;
+use crate::model::fact::SqlObstacle;
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{files_of, healthy_galera, healthy_replication};
+use crate::model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
-use super::obstruct;
+use super::obstruct_sql;
 
-fn first_command_for_hung(mut seen: Snapshot, hung: &[u32]) -> NextCommand {
+fn first_command_for_hung(mut snapshot: Snapshot, hung: &[u32]) -> NextCommand {
     for ordinal in hung {
-        obstruct(&mut seen, *ordinal, Obstacle::Unresponsive);
+        obstruct_sql(&mut snapshot, *ordinal, SqlObstacle::Unresponsive);
     }
-    let mut findings = verdict(&seen).findings.into_iter();
+    let mut findings = compute_verdict(&snapshot).findings.into_iter();
     let finding = findings.find(|finding| finding.rule == &SERVER_HANGS);
-    finding.unwrap().next.remove(0)
+    finding.unwrap().next_commands.remove(0)
 }
 
 #[test]
@@ -26,17 +26,19 @@ fn a_hung_pod_is_only_deleted_if_the_cluster_continues_without_it() {
 
     let mut bootstraps = healthy_galera();
     let switch = "file /etc/mysql/conf.d/bootstrap.cnf".to_owned();
-    files_of(&mut bootstraps, 1).bootstrap_switches.push(switch);
+    member_files_mut(&mut bootstraps, 1)
+        .bootstrap_switches
+        .push(switch);
     let mut starts_writable = healthy_replication();
-    files_of(&mut starts_writable, 1).starts_read_only = Some(false);
+    member_files_mut(&mut starts_writable, 1).starts_read_only = Some(false);
 
-    for (case, seen, hung) in [
+    for (case, snapshot, hung) in [
         ("the quorum depends on it", healthy_galera(), &[1, 2][..]),
         ("it would bootstrap a second cluster", bootstraps, &[1]),
         ("it is the primary", healthy_replication(), &[0]),
         ("it would accept writes", starts_writable, &[1]),
     ] {
         let restart = NextCommand::plugin(&format!("restart db --pod db-{}", hung[0]));
-        assert_eq!(first_command_for_hung(seen, hung), restart, "{case}");
+        assert_eq!(first_command_for_hung(snapshot, hung), restart, "{case}");
     }
 }

@@ -1,4 +1,4 @@
-//! Tables: for each rule a snapshot that has it and a near miss that has not.
+//! Table tests: for each rule, a snapshot that triggers it and a near miss that does not.
 
 mod clients;
 mod commands;
@@ -15,24 +15,25 @@ mod whole;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::decide::compute_verdict;
 use crate::decide::finding::{Rule, Severity};
-use crate::decide::{catalog, verdict};
-use crate::model::fact::{Fact, Obstacle, Why};
-use crate::model::kubernetes::{Container, ContainerEnd, ContainerState, Pod};
+use crate::decide::rules::all_rules;
+use crate::model::fact::{Fact, SqlObstacle, Why};
+use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::testing::noon;
 
-/// A healthy cluster, what makes it have a finding, and what nearly does.
-struct Case {
+/// A base cluster, a change that triggers a rule, and a similar change that does not.
+struct RuleCase {
     rule: &'static Rule,
     base: fn() -> Snapshot,
-    hit: fn(&mut Snapshot),
-    miss: fn(&mut Snapshot),
+    trigger: fn(&mut Snapshot),
+    near_miss: fn(&mut Snapshot),
 }
 
-fn codes(seen: &Snapshot) -> BTreeSet<&'static str> {
-    verdict(seen)
+fn finding_codes(snapshot: &Snapshot) -> BTreeSet<&'static str> {
+    compute_verdict(snapshot)
         .findings
         .iter()
         .map(|finding| finding.rule.code)
@@ -40,54 +41,59 @@ fn codes(seen: &Snapshot) -> BTreeSet<&'static str> {
 }
 
 /// The codes of findings that are at least warnings.
-fn alarms(seen: &Snapshot) -> Vec<&'static str> {
-    let alarming =
+fn warning_codes(snapshot: &Snapshot) -> Vec<&'static str> {
+    let is_warning_or_worse =
         |finding: &crate::decide::finding::Finding| finding.rule.severity >= Severity::Warning;
-    verdict(seen)
+    compute_verdict(snapshot)
         .findings
         .iter()
-        .filter(|finding| alarming(finding))
+        .filter(|finding| is_warning_or_worse(finding))
         .map(|finding| finding.rule.code)
         .collect()
 }
 
-fn all_cases() -> Vec<Case> {
+fn all_cases() -> Vec<RuleCase> {
     let first = [
-        kubernetes::cases(),
-        start::cases(),
-        clients::cases(),
-        galera::cases(),
-        replication::cases(),
+        kubernetes::kubernetes_cases(),
+        start::start_cases(),
+        clients::client_cases(),
+        galera::galera_cases(),
+        replication::replication_cases(),
     ];
-    let last = [services::cases(), storage::cases(), managers::cases()];
+    let last = [
+        services::service_cases(),
+        storage::storage_cases(),
+        managers::manager_cases(),
+    ];
     first.into_iter().chain(last).flatten().collect()
 }
 
 #[test]
 fn every_rule_is_reported_in_its_case_and_not_in_a_similar_one() {
-    for Case {
+    for RuleCase {
         rule,
         base,
-        hit,
-        miss,
+        trigger,
+        near_miss,
     } in all_cases()
     {
-        let (mut bad, mut good) = (base(), base());
-        hit(&mut bad);
-        miss(&mut good);
+        let mut bad = base();
+        let mut good = base();
+        trigger(&mut bad);
+        near_miss(&mut good);
         assert!(
-            codes(&bad).contains(rule.code),
+            finding_codes(&bad).contains(rule.code),
             "{} {} is not in {:#?}",
             rule.code,
             rule.title,
-            verdict(&bad)
+            compute_verdict(&bad)
         );
         assert!(
-            !codes(&good).contains(rule.code),
+            !finding_codes(&good).contains(rule.code),
             "{} {} is in {:#?}",
             rule.code,
             rule.title,
-            verdict(&good)
+            compute_verdict(&good)
         );
     }
 }
@@ -97,33 +103,39 @@ fn every_rule_has_a_case() {
     let covered: BTreeSet<&str> = all_cases()
         .iter()
         .map(|case| case.rule.code)
-        .chain(start::reasons())
+        .chain(start::cause_codes())
         .collect();
-    // Refusals of commands are not part of a verdict: they are tested with the operations and in tests/operations.rs.
-    // An object without a set makes no snapshot: see `unmade`.
-    let of_verdict = |code: &&str| {
+
+    // Refusals of commands are not part of a verdict: they are tested with the operations and in
+    // tests/operations.rs. An object without a StatefulSet has no snapshot: see
+    // `missing_statefulset`.
+    let is_verdict_rule = |code: &&str| {
         !code.starts_with("MDB7")
             && !code.starts_with("MDB8")
-            && *code != crate::decide::rules::managers::NO_SET.code
+            && *code != crate::decide::rules::managers::NO_STATEFUL_SET.code
     };
-    let dead: Vec<&str> = catalog()
+
+    let uncovered: Vec<&str> = all_rules()
         .iter()
         .map(|rule| rule.code)
-        .filter(of_verdict)
+        .filter(is_verdict_rule)
         .filter(|code| !covered.contains(code))
         .collect();
-    assert_eq!(dead, Vec::<&str>::new(), "rules without a case");
+    assert_eq!(uncovered, Vec::<&str>::new(), "rules without a case");
 }
 
 #[test]
 fn findings_have_evidence_and_a_next_command() {
-    for Case {
-        rule, base, hit, ..
+    for RuleCase {
+        rule,
+        base,
+        trigger,
+        ..
     } in all_cases()
     {
-        let mut seen = base();
-        hit(&mut seen);
-        for finding in verdict(&seen).findings {
+        let mut snapshot = base();
+        trigger(&mut snapshot);
+        for finding in compute_verdict(&snapshot).findings {
             let code = finding.rule.code;
             assert!(
                 !finding.summary.is_empty() && !finding.summary.contains("  "),
@@ -142,7 +154,7 @@ fn findings_have_evidence_and_a_next_command() {
                 "{code}: {finding:?}"
             );
             assert!(
-                finding.rule.severity == Severity::Info || !finding.next.is_empty(),
+                finding.rule.severity == Severity::Info || !finding.next_commands.is_empty(),
                 "{code} has no next command: {finding:?}"
             );
         }
@@ -152,104 +164,111 @@ fn findings_have_evidence_and_a_next_command() {
 #[test]
 fn explain_is_never_the_only_command_of_an_error() {
     for case in all_cases() {
-        let mut seen = (case.base)();
-        (case.hit)(&mut seen);
+        let mut snapshot = (case.base)();
+        (case.trigger)(&mut snapshot);
 
-        for finding in verdict(&seen).findings {
-            let leads_on = finding.next.iter().any(|command| !command.is_explain());
+        for finding in compute_verdict(&snapshot).findings {
+            let has_other_command = finding
+                .next_commands
+                .iter()
+                .any(|command| !command.is_explain());
             assert!(
-                leads_on || finding.rule.severity < Severity::Error,
+                has_other_command || finding.rule.severity < Severity::Error,
                 "{finding:?}"
             );
         }
     }
 }
 
-fn member_of(seen: &mut Snapshot, ordinal: u32) -> &mut Member {
-    seen.members.get_mut(&Ordinal(ordinal)).unwrap()
+fn member_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Member {
+    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap()
 }
 
-fn pod_of(seen: &mut Snapshot, ordinal: u32) -> &mut Pod {
-    member_of(seen, ordinal).pod.as_mut().unwrap()
+fn pod_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Pod {
+    member_of(snapshot, ordinal).pod.as_mut().unwrap()
 }
 
-fn container_of(seen: &mut Snapshot, ordinal: u32) -> &mut Container {
-    &mut pod_of(seen, ordinal).containers[0]
+fn container_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Container {
+    &mut pod_of(snapshot, ordinal).containers[0]
 }
 
-/// The server and files of one ordinal are unknown for this reason.
-fn hide(seen: &mut Snapshot, ordinal: u32, why: Why) {
-    let member = member_of(seen, ordinal);
+/// Makes the server and the files of one member unknown for this reason.
+fn make_unknown(snapshot: &mut Snapshot, ordinal: u32, why: Why) {
+    let member = member_of(snapshot, ordinal);
     member.server = Fact::Unknown(why.clone());
     member.files = Fact::Unknown(why);
 }
 
-/// The container of one ordinal does not run: it is in this state.
-fn stop(seen: &mut Snapshot, ordinal: u32, state: ContainerState) {
-    hide(
-        seen,
+/// Stops the container of one member, and leaves it in this state.
+fn stop_container(snapshot: &mut Snapshot, ordinal: u32, state: ContainerState) {
+    make_unknown(
+        snapshot,
         ordinal,
         Why::NotRunning("the container does not run".to_owned()),
     );
-    pod_of(seen, ordinal).ready = false;
-    container_of(seen, ordinal).ready = false;
-    container_of(seen, ordinal).state = state;
+    pod_of(snapshot, ordinal).is_ready = false;
+    container_of(snapshot, ordinal).is_ready = false;
+    container_of(snapshot, ordinal).state = state;
 }
 
-fn waiting(reason: &str) -> ContainerState {
+fn waiting_state(reason: &str) -> ContainerState {
     ContainerState::Waiting {
         reason: reason.to_owned(),
         message: "as the kubelet says".to_owned(),
     }
 }
 
-/// The container of one ordinal is crash-looping.
-fn crash(seen: &mut Snapshot, ordinal: u32, reason: &str, exit_code: i32) {
-    stop(seen, ordinal, waiting("CrashLoopBackOff"));
-    let container = container_of(seen, ordinal);
-    container.restarts = 5;
-    container.last_end = Some(end(reason, exit_code, 30));
+/// Makes the container of one member crash-loop.
+fn crash_loop(snapshot: &mut Snapshot, ordinal: u32, reason: &str, exit_code: i32) {
+    stop_container(snapshot, ordinal, waiting_state("CrashLoopBackOff"));
+    let container = container_of(snapshot, ordinal);
+    container.restart_count = 5;
+    container.last_termination = Some(container_end(reason, exit_code, 30));
 }
 
-/// An end so many seconds before the check.
-fn end(reason: &str, exit_code: i32, ago: i64) -> ContainerEnd {
-    ContainerEnd {
+/// The end of a run of 20 seconds, `ago` seconds before the check.
+fn container_end(reason: &str, exit_code: i32, ago: i64) -> ContainerTermination {
+    ContainerTermination {
         exit_code,
         signal: None,
         reason: reason.to_owned(),
-        started: Some(at(-ago - 20)),
-        at: Some(at(-ago)),
+        started_at: Some(time_at(-ago - 20)),
+        finished_at: Some(time_at(-ago)),
     }
 }
 
-/// A moment so many seconds after the check.
-fn at(seconds: i64) -> jiff::Timestamp {
+/// The time `seconds` after the check.
+fn time_at(seconds: i64) -> jiff::Timestamp {
     noon() + jiff::SignedDuration::from_secs(seconds)
 }
 
-/// The container of one ordinal responds, but its server opens no socket.
-fn quiet(seen: &mut Snapshot, ordinal: u32) {
-    obstruct(seen, ordinal, Obstacle::NoSocket);
-    pod_of(seen, ordinal).ready = false;
-    container_of(seen, ordinal).state = ContainerState::Running {
-        since: Some(at(-20)),
+/// Makes the server of one member open no socket, while its container responds.
+fn close_sql_socket(snapshot: &mut Snapshot, ordinal: u32) {
+    obstruct_sql(snapshot, ordinal, SqlObstacle::NoSocket);
+    pod_of(snapshot, ordinal).is_ready = false;
+    container_of(snapshot, ordinal).state = ContainerState::Running {
+        since: Some(time_at(-20)),
     };
 }
 
-/// The server of one ordinal cannot be queried; its files can be read.
-fn obstruct(seen: &mut Snapshot, ordinal: u32, obstacle: Obstacle) {
+/// Makes the server of one member fail queries with this obstacle. Its files can still be read.
+fn obstruct_sql(snapshot: &mut Snapshot, ordinal: u32, obstacle: SqlObstacle) {
     let message = "ERROR 2002 (HY000): Can't connect to local server".to_owned();
-    member_of(seen, ordinal).server = Fact::Unknown(Why::NoSql { obstacle, message });
+    member_of(snapshot, ordinal).server = Fact::Unknown(Why::NoSql { obstacle, message });
 }
 
 fn timed_out() -> Why {
     Why::TimedOut(Duration::from_secs(3))
 }
 
-/// There is no pod of this ordinal.
-fn remove(seen: &mut Snapshot, ordinal: u32) {
-    hide(seen, ordinal, Why::NotRunning("there is no pod".to_owned()));
-    member_of(seen, ordinal).pod = None;
+/// Removes the pod of one member.
+fn remove_pod(snapshot: &mut Snapshot, ordinal: u32) {
+    make_unknown(
+        snapshot,
+        ordinal,
+        Why::NotRunning("there is no pod".to_owned()),
+    );
+    member_of(snapshot, ordinal).pod = None;
 }
 
-fn nothing(_: &mut Snapshot) {}
+fn no_change(_: &mut Snapshot) {}

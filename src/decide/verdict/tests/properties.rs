@@ -1,43 +1,44 @@
-//! What is true of every check, however little is known.
+//! Properties of the verdict for every snapshot, however little is known.
 
 use proptest::prelude::*;
 
-use crate::decide::verdict::State;
-use crate::decide::{exit, unobserved};
+use crate::decide::verdict::ClusterState;
+use crate::decide::{missing_facts, verdict_exit_code};
 use crate::failure::Exit;
-use crate::model::fact::{Fact, Obstacle, Why};
+use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::ContainerState;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    cut_off, healthy_galera, healthy_replication, moment, silence, single, split_brain, zero_uuid,
+    healthy_galera, healthy_replication, make_unresponsive, partitioned_galera, recorded_galera,
+    single_server_snapshot, split_brain_galera, zero_uuid_galera,
 };
 
 use super::*;
 
-fn bases() -> Vec<Snapshot> {
+fn base_snapshots() -> Vec<Snapshot> {
     vec![
         healthy_galera(),
         healthy_replication(),
-        single(),
-        split_brain(),
-        cut_off(),
-        zero_uuid(),
-        moment(["joiner-n1", "joiner-n2", "-"]),
-        moment(["killed-10s-n1", "killed-10s-n2", "-"]),
+        single_server_snapshot(),
+        split_brain_galera(),
+        partitioned_galera(),
+        zero_uuid_galera(),
+        recorded_galera(["joiner-n1", "joiner-n2", "-"]),
+        recorded_galera(["killed-10s-n1", "killed-10s-n2", "-"]),
     ]
 }
 
-fn reasons() -> Vec<Why> {
+fn all_whys() -> Vec<Why> {
     let obstacles = [
-        Obstacle::WrongPassword,
-        Obstacle::NoPassword,
-        Obstacle::NoClient,
-        Obstacle::NoSocket,
-        Obstacle::Starting,
-        Obstacle::TooManyConnections,
-        Obstacle::AccountLimit,
-        Obstacle::Unresponsive,
-        Obstacle::Tls,
+        SqlObstacle::WrongPassword,
+        SqlObstacle::NoPassword,
+        SqlObstacle::NoClient,
+        SqlObstacle::NoSocket,
+        SqlObstacle::Starting,
+        SqlObstacle::TooManyConnections,
+        SqlObstacle::AccountLimit,
+        SqlObstacle::Unresponsive,
+        SqlObstacle::Tls,
     ];
     let sql = obstacles.map(|obstacle| Why::NoSql {
         obstacle,
@@ -53,34 +54,42 @@ fn reasons() -> Vec<Why> {
     others.into_iter().chain(sql).collect()
 }
 
-/// Removes a fact from a check, or breaks a pod in it; the number selects how.
-fn damage(seen: &mut Snapshot, what: u32, ordinal: u32, why: &Why) {
-    let several = seen.members.len() > 1;
-    let Some(member) = seen.members.get_mut(&crate::model::names::Ordinal(ordinal)) else {
+/// Removes a fact from a snapshot, or breaks a pod in it. `kind` selects how.
+fn apply_damage(snapshot: &mut Snapshot, kind: u32, ordinal: u32, why: &Why) {
+    let several = snapshot.members.len() > 1;
+    let Some(member) = snapshot
+        .members
+        .get_mut(&crate::model::names::Ordinal(ordinal))
+    else {
         return;
     };
-    match what {
+
+    match kind {
         0 => member.server = Fact::Unknown(why.clone()),
         1 => member.files = Fact::Unknown(why.clone()),
-        2 => hide(seen, ordinal, why.clone()),
-        3 => remove(seen, ordinal),
+        2 => make_unknown(snapshot, ordinal, why.clone()),
+        3 => remove_pod(snapshot, ordinal),
         4 if member.pod.is_some() => member.pod.as_mut().unwrap().containers.clear(),
-        5 if member.pod.is_some() => member.pod.as_mut().unwrap().deletion = Some(at(-100)),
-        6 => seen.objects.nodes = Fact::Unknown(why.clone()),
-        7 => seen.objects.claims = Fact::Unknown(why.clone()),
-        8 => seen.objects.services = Fact::Unknown(why.clone()),
+        5 if member.pod.is_some() => {
+            member.pod.as_mut().unwrap().deletion_timestamp = Some(time_at(-100));
+        }
+        6 => snapshot.objects.nodes = Fact::Unknown(why.clone()),
+        7 => snapshot.objects.claims = Fact::Unknown(why.clone()),
+        8 => snapshot.objects.services = Fact::Unknown(why.clone()),
         9 if several => {
-            seen.members.remove(&crate::model::names::Ordinal(ordinal));
+            snapshot
+                .members
+                .remove(&crate::model::names::Ordinal(ordinal));
         }
         10 if member
             .pod
             .as_ref()
             .is_some_and(|pod| !pod.containers.is_empty()) =>
         {
-            stop(
-                seen,
+            stop_container(
+                snapshot,
                 ordinal,
-                ContainerState::Terminated(end("Error", 1, 3)),
+                ContainerState::Terminated(container_end("Error", 1, 3)),
             );
         }
         11 if member
@@ -88,12 +97,12 @@ fn damage(seen: &mut Snapshot, what: u32, ordinal: u32, why: &Why) {
             .as_ref()
             .is_some_and(|pod| !pod.containers.is_empty()) =>
         {
-            crash(seen, ordinal, "OOMKilled", 137);
+            crash_loop(snapshot, ordinal, "OOMKilled", 137);
         }
-        12 => seen.objects.stateful_set.replicas += 1,
-        13 => seen.objects.stateful_set.start += 1,
-        14 => silence(seen, ordinal),
-        15 if member.pod.is_some() => member.pod.as_mut().unwrap().ready = false,
+        12 => snapshot.objects.stateful_set.replicas += 1,
+        13 => snapshot.objects.stateful_set.start_ordinal += 1,
+        14 => make_unresponsive(snapshot, ordinal),
+        15 if member.pod.is_some() => member.pod.as_mut().unwrap().is_ready = false,
         _ => {}
     }
 }
@@ -106,20 +115,20 @@ proptest! {
         base in 0..8usize,
         steps in proptest::collection::vec((0..16u32, 0..4u32, 0..13usize), 0..7),
     ) {
-        let mut seen = bases().swap_remove(base);
+        let mut snapshot = base_snapshots().swap_remove(base);
         for (what, ordinal, why) in steps {
-            damage(&mut seen, what, ordinal, &reasons()[why]);
+            apply_damage(&mut snapshot, what, ordinal, &all_whys()[why]);
         }
-        let answer = verdict(&seen);
-        let unknown: Vec<String> = seen
+        let answer = compute_verdict(&snapshot);
+        let unknown: Vec<String> = snapshot
             .objects
             .stateful_set
-            .wanted()
-            .filter(|ordinal| seen.members.get(ordinal).is_none_or(|member| member.server.known().is_err()))
-            .map(|ordinal| seen.pod_name(ordinal))
+            .desired_ordinals()
+            .filter(|ordinal| snapshot.members.get(ordinal).is_none_or(|member| member.server.known().is_err()))
+            .map(|ordinal| snapshot.pod_name(ordinal))
             .collect();
         if !unknown.is_empty() {
-            prop_assert!(answer.state != State::Healthy, "{unknown:?} unknown: {answer:#?}");
+            prop_assert!(answer.state != ClusterState::Healthy, "{unknown:?} unknown: {answer:#?}");
         }
         for pod in &unknown {
             let told = answer.findings.iter().any(|finding| finding.pods.contains(pod));
@@ -127,8 +136,8 @@ proptest! {
         }
         prop_assert!(answer.headline.starts_with(answer.state.name()));
         prop_assert!(!answer.headline.contains('\n'));
-        let needed = unobserved(&seen).needed;
-        let code = exit(&answer.findings, &unobserved(&seen), None);
+        let needed = missing_facts(&snapshot).required;
+        let code = verdict_exit_code(&answer.findings, &missing_facts(&snapshot), None);
         prop_assert_eq!(needed.is_empty(), code == Exit::Ok);
     }
 }

@@ -3,40 +3,42 @@ use crate::model::fact::Fact;
 use crate::model::kubernetes::{EndpointSlice, Service};
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    cut_off, galera_of, healthy_galera, healthy_replication, server_of, split_brain,
+    galera_state_mut, healthy_galera, healthy_replication, partitioned_galera, server_report_mut,
+    split_brain_galera,
 };
 use crate::model::wsrep::LocalState;
 
 use super::*;
 
-pub(super) fn cases() -> Vec<Case> {
-    vec![Case {
+pub(super) fn service_cases() -> Vec<RuleCase> {
+    vec![RuleCase {
         rule: &rule::SERVICE_TO_BAD_POD,
         base: healthy_galera,
-        hit: |seen| {
-            readers(seen);
-            galera_of(seen, 2).status.local_state = LocalState::Joined;
+        trigger: |snapshot| {
+            add_read_service(snapshot);
+            galera_state_mut(snapshot, 2).status.local_state = LocalState::Joined;
         },
         // A donor serves.
-        miss: |seen| {
-            readers(seen);
-            galera_of(seen, 2).status.local_state = LocalState::DonorDesynced;
+        near_miss: |snapshot| {
+            add_read_service(snapshot);
+            galera_state_mut(snapshot, 2).status.local_state = LocalState::DonorDesynced;
         },
     }]
 }
 
-/// A Service for clients that leads to every pod.
-fn readers(seen: &mut Snapshot) {
+/// Adds a Service for clients that leads to every pod.
+fn add_read_service(snapshot: &mut Snapshot) {
     let (Fact::Known(services), Fact::Known(slices)) = (
-        &mut seen.objects.services,
-        &mut seen.objects.endpoint_slices,
+        &mut snapshot.objects.services,
+        &mut snapshot.objects.endpoint_slices,
     ) else {
         panic!("the Services are unknown");
     };
+
     let service = Service {
         name: "db-read".to_owned(),
-        headless: false,
-        publishes_not_ready: false,
+        is_headless: false,
+        publishes_not_ready_addresses: false,
         ..services[0].clone()
     };
     services.push(service);
@@ -48,37 +50,41 @@ fn readers(seen: &mut Snapshot) {
 
 #[test]
 fn a_service_that_sends_clients_to_unhealthy_servers_is_reported() {
-    let told = |seen: &Snapshot| {
-        let found = verdict(seen).findings;
+    let summary_of = |snapshot: &Snapshot| {
+        let found = compute_verdict(snapshot).findings;
         found
             .into_iter()
             .find(|finding| finding.rule == &rule::SERVICE_TO_BAD_POD)
             .map(|finding| finding.summary)
     };
-    let mut split = split_brain();
-    readers(&mut split);
+
+    let mut split = split_brain_galera();
+    add_read_service(&mut split);
     assert_eq!(
-        told(&split).as_deref(),
+        summary_of(&split).as_deref(),
         Some("Service db-read sends clients to both sides of a split brain")
     );
-    let mut cut = cut_off();
-    readers(&mut cut);
+
+    let mut cut = partitioned_galera();
+    add_read_service(&mut cut);
     assert_eq!(
-        told(&cut).as_deref(),
+        summary_of(&cut).as_deref(),
         Some("Service db-read sends clients to db-2, which is non-Primary")
     );
+
     let mut replicas = healthy_replication();
-    readers(&mut replicas);
-    assert_eq!(told(&replicas), None);
-    server_of(&mut replicas, 1).channels[0].sql_running = false;
+    add_read_service(&mut replicas);
+    assert_eq!(summary_of(&replicas), None);
+    server_report_mut(&mut replicas, 1).channels[0].is_sql_thread_running = false;
     assert_eq!(
-        told(&replicas).as_deref(),
+        summary_of(&replicas).as_deref(),
         Some("Service db-read sends clients to db-1, which has stopped replicating")
     );
+
     // The Service has no such endpoint.
     let Fact::Known(slices) = &mut replicas.objects.endpoint_slices else {
         panic!("known")
     };
     slices[1].endpoints.insert("db-1".to_owned(), false);
-    assert_eq!(told(&replicas), None);
+    assert_eq!(summary_of(&replicas), None);
 }

@@ -1,64 +1,79 @@
-//! Reasons from logs: every known cause, and the moments in which a container runs between two failures.
+//! Causes from logs: every known cause, and the time in which a container runs between two
+//! failures.
 
 use super::*;
 use crate::decide::finding::Finding;
 use crate::decide::rules::{galera, kubernetes, start as rule};
-use crate::model::start_failure::{Cause, FailedStart, StartFailure};
-use crate::model::testing::{healthy_galera, single};
+use crate::model::start_failure::{FailingContainer, LoggedFailureCause, StartFailure};
+use crate::model::testing::{healthy_galera, single_server_snapshot};
 
-const CAUSES: &[Cause] = &[
-    Cause::DiskFull,
-    Cause::InitScriptFailed,
-    Cause::WrongArchitecture,
-    Cause::DataNotWritable,
-    Cause::UnknownSetting,
-    Cause::ConfigUnreadable,
-    Cause::NoRootPassword,
-    Cause::DataInUse,
-    Cause::PortInUse,
-    Cause::NoMemory,
-    Cause::LibraryMissing,
-    Cause::UpgradeAfterCrash,
-    Cause::DataOfNewerVersion,
-    Cause::DataCorrupt,
-    Cause::BootstrapRefused,
-    Cause::OwnNameNotResolved,
-    Cause::PeersNotResolved,
-    Cause::TransferRefused,
-    Cause::TransferFailed,
-    Cause::NoPrimaryComponent,
+const ALL_CAUSES: &[LoggedFailureCause] = &[
+    LoggedFailureCause::DiskFull,
+    LoggedFailureCause::InitScriptFailed,
+    LoggedFailureCause::WrongArchitecture,
+    LoggedFailureCause::DataNotWritable,
+    LoggedFailureCause::UnknownSetting,
+    LoggedFailureCause::ConfigUnreadable,
+    LoggedFailureCause::NoRootPassword,
+    LoggedFailureCause::DataInUse,
+    LoggedFailureCause::PortInUse,
+    LoggedFailureCause::NoMemory,
+    LoggedFailureCause::LibraryMissing,
+    LoggedFailureCause::UpgradeAfterCrash,
+    LoggedFailureCause::DataOfNewerVersion,
+    LoggedFailureCause::DataCorrupt,
+    LoggedFailureCause::BootstrapRefused,
+    LoggedFailureCause::OwnNameNotResolved,
+    LoggedFailureCause::PeersNotResolved,
+    LoggedFailureCause::TransferRefused,
+    LoggedFailureCause::TransferFailed,
+    LoggedFailureCause::NoPrimaryComponent,
 ];
 
-pub(super) fn cases() -> Vec<Case> {
-    vec![Case {
+pub(super) fn start_cases() -> Vec<RuleCase> {
+    vec![RuleCase {
         rule: &rule::JOB_FAILS,
         base: healthy_galera,
-        hit: |seen| {
-            fail(seen, 0, Some(Cause::UnknownSetting));
-            seen.failed_starts[0].job = Some("db-0-recovery".to_owned());
+        trigger: |snapshot| {
+            add_failed_start(snapshot, 0, Some(LoggedFailureCause::UnknownSetting));
+            snapshot.failed_starts[0].job = Some("db-0-recovery".to_owned());
         },
-        miss: |seen| fail(seen, 0, Some(Cause::UnknownSetting)),
+        near_miss: |snapshot| {
+            add_failed_start(snapshot, 0, Some(LoggedFailureCause::UnknownSetting));
+        },
     }]
 }
 
-/// The codes of all reasons.
-pub(super) fn reasons() -> BTreeSet<&'static str> {
-    CAUSES
+/// The rule codes of all causes.
+pub(super) fn cause_codes() -> BTreeSet<&'static str> {
+    ALL_CAUSES
         .iter()
-        .map(|cause| explained(*cause).reason.unwrap().rule.unwrap().code)
+        .map(|cause| {
+            finding_for_cause(*cause)
+                .start_error
+                .unwrap()
+                .rule
+                .unwrap()
+                .code
+        })
         .collect()
 }
 
-/// The log of this ordinal's last run names this cause.
-fn fail(seen: &mut Snapshot, ordinal: u32, cause: Option<Cause>) {
+/// Adds a failed start of this member, whose log shows this cause.
+fn add_failed_start(snapshot: &mut Snapshot, ordinal: u32, cause: Option<LoggedFailureCause>) {
     let failure = StartFailure {
         cause,
         line: "the line".to_owned(),
-        seen_by: None,
+        logged_by_pod: None,
     };
-    let container = seen.objects.stateful_set.layout.container.clone();
-    let pod = seen.pod_name(Ordinal(ordinal));
-    seen.failed_starts.push(FailedStart {
+    let container = snapshot
+        .objects
+        .stateful_set
+        .layout
+        .server_container
+        .clone();
+    let pod = snapshot.pod_name(Ordinal(ordinal));
+    snapshot.failed_starts.push(FailingContainer {
         pod,
         container,
         job: None,
@@ -66,11 +81,11 @@ fn fail(seen: &mut Snapshot, ordinal: u32, cause: Option<Cause>) {
     });
 }
 
-fn explained(cause: Cause) -> Finding {
-    let mut seen = single();
-    crash(&mut seen, 0, "Error", 1);
-    fail(&mut seen, 0, Some(cause));
-    let finding = verdict(&seen)
+fn finding_for_cause(cause: LoggedFailureCause) -> Finding {
+    let mut snapshot = single_server_snapshot();
+    crash_loop(&mut snapshot, 0, "Error", 1);
+    add_failed_start(&mut snapshot, 0, Some(cause));
+    let finding = compute_verdict(&snapshot)
         .findings
         .into_iter()
         .find(|finding| finding.rule.code == kubernetes::CRASH_LOOP.code);
@@ -79,8 +94,8 @@ fn explained(cause: Cause) -> Finding {
 
 #[test]
 fn every_cause_has_a_reason_and_an_action_in_one_line() {
-    for cause in CAUSES {
-        let finding = explained(*cause);
+    for cause in ALL_CAUSES {
+        let finding = finding_for_cause(*cause);
         let (reason, action) = finding
             .summary
             .strip_prefix("db-0 does not start: ")
@@ -110,29 +125,41 @@ fn every_cause_has_a_reason_and_an_action_in_one_line() {
 /// Otherwise the exit code of `status` would change with every start and every end.
 #[test]
 fn a_container_that_runs_between_two_failures_has_the_same_finding() {
-    let between = |cause: Option<Cause>, running: i64| {
-        let mut seen = healthy_galera();
-        quiet(&mut seen, 2);
-        let container = container_of(&mut seen, 2);
+    let codes_between_failures = |cause: Option<LoggedFailureCause>, running: i64| {
+        let mut snapshot = healthy_galera();
+        close_sql_socket(&mut snapshot, 2);
+        let container = container_of(&mut snapshot, 2);
         container.state = ContainerState::Running {
-            since: Some(at(-running)),
+            since: Some(time_at(-running)),
         };
-        container.restarts = 1;
+        container.restart_count = 1;
         // It ran for 20 s.
-        container.last_end = Some(end("Error", 1, running + 5));
-        fail(&mut seen, 2, cause);
-        codes(&seen)
+        container.last_termination = Some(container_end("Error", 1, running + 5));
+        add_failed_start(&mut snapshot, 2, cause);
+        finding_codes(&snapshot)
     };
-    let on_its_way = |codes: &BTreeSet<&str>| {
+
+    let is_starting = |codes: &BTreeSet<&str>| {
         codes.contains(kubernetes::STARTING.code) || codes.contains(galera::JOINING.code)
     };
-    let crashes = |codes: &BTreeSet<&str>| codes.contains(kubernetes::CRASH_LOOP.code);
-    let refused = between(Some(Cause::TransferRefused), 15);
-    assert!(crashes(&refused) && !on_its_way(&refused), "{refused:?}");
+    let is_crash_looping = |codes: &BTreeSet<&str>| codes.contains(kubernetes::CRASH_LOOP.code);
+
+    let refused = codes_between_failures(Some(LoggedFailureCause::TransferRefused), 15);
+    assert!(
+        is_crash_looping(&refused) && !is_starting(&refused),
+        "{refused:?}"
+    );
+
     // It runs for longer than before: the cause is gone.
-    let later = between(Some(Cause::TransferRefused), 40);
-    assert!(!crashes(&later) && on_its_way(&later), "{later:?}");
-    for passes in [Some(Cause::NoPrimaryComponent), None] {
-        assert!(!crashes(&between(passes, 15)), "{passes:?}");
+    let later = codes_between_failures(Some(LoggedFailureCause::TransferRefused), 40);
+    assert!(
+        !is_crash_looping(&later) && is_starting(&later),
+        "{later:?}"
+    );
+    for transient in [Some(LoggedFailureCause::NoPrimaryComponent), None] {
+        assert!(
+            !is_crash_looping(&codes_between_failures(transient, 15)),
+            "{transient:?}"
+        );
     }
 }

@@ -1,205 +1,215 @@
 //! Storage, and what could not be read.
 
-use crate::decide::rules::{storage as rule, unseen};
-use crate::model::disk::Space;
-use crate::model::fact::{Fact, Obstacle, Why};
+use crate::decide::rules::{storage as rule, unreadable};
+use crate::model::disk::DiskSpace;
+use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Claim, ContainerState, VolumeSource};
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{files_of, healthy_galera, server_of, single};
+use crate::model::testing::{
+    healthy_galera, member_files_mut, server_report_mut, single_server_snapshot,
+};
 
 use super::*;
 
-pub(super) fn cases() -> Vec<Case> {
+pub(super) fn storage_cases() -> Vec<RuleCase> {
     let base = healthy_galera;
     vec![
-        Case {
+        RuleCase {
             rule: &rule::VOLUME_FILLING,
             base,
-            hit: |seen| used(seen, 85),
-            miss: |seen| used(seen, 84),
+            trigger: |snapshot| set_used_percent(snapshot, 85),
+            near_miss: |snapshot| set_used_percent(snapshot, 84),
         },
-        Case {
+        RuleCase {
             rule: &rule::VOLUME_FULL,
             base,
-            hit: |seen| used(seen, 95),
-            miss: |seen| used(seen, 94),
+            trigger: |snapshot| set_used_percent(snapshot, 95),
+            near_miss: |snapshot| set_used_percent(snapshot, 94),
         },
-        Case {
+        RuleCase {
             rule: &rule::CLAIM_DELETED,
             base,
-            hit: |seen| claims(seen)[1].deletion = Some(at(-5)),
-            miss: |seen| {
-                claims(seen)[1].deletion = Some(at(-5));
-                pod_of(seen, 1).claims.clear();
+            trigger: |snapshot| claims_of(snapshot)[1].deletion_timestamp = Some(time_at(-5)),
+            near_miss: |snapshot| {
+                claims_of(snapshot)[1].deletion_timestamp = Some(time_at(-5));
+                pod_of(snapshot, 1).claim_names.clear();
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::CLAIM_MISSING,
             base,
-            hit: |seen| {
-                claims(seen).remove(1);
-                stop(seen, 1, waiting("ContainerCreating"));
+            trigger: |snapshot| {
+                claims_of(snapshot).remove(1);
+                stop_container(snapshot, 1, waiting_state("ContainerCreating"));
             },
-            miss: |seen| {
-                seen.objects.claims =
+            near_miss: |snapshot| {
+                snapshot.objects.claims =
                     Fact::Unknown(Why::Forbidden("list persistentvolumeclaims".to_owned()));
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::CLAIM_PENDING,
             base,
-            hit: |seen| pending(seen, "pod has unbound immediate PersistentVolumeClaims"),
-            miss: |seen| {
-                pending(seen, "0/3 nodes are available: 3 Insufficient memory");
+            trigger: |snapshot| {
+                make_claim_pending(snapshot, "pod has unbound immediate PersistentVolumeClaims");
+            },
+            near_miss: |snapshot| {
+                make_claim_pending(snapshot, "0/3 nodes are available: 3 Insufficient memory");
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::CLAIM_LOST,
             base,
-            hit: |seen| claims(seen)[1].phase = "Lost".to_owned(),
-            miss: nothing,
+            trigger: |snapshot| claims_of(snapshot)[1].phase = "Lost".to_owned(),
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::LOST_WITH_POD,
             base,
-            hit: |seen| {
-                seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+            trigger: |snapshot| {
+                snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
             },
-            miss: |seen| {
-                let mut scratch = seen.objects.stateful_set.layout.mounts[0].clone();
+            near_miss: |snapshot| {
+                let mut scratch = snapshot.objects.stateful_set.layout.mounts[0].clone();
                 scratch.path = "/tmp".to_owned();
                 scratch.source = VolumeSource::EmptyDir;
-                seen.objects.stateful_set.layout.mounts.push(scratch);
+                snapshot.objects.stateful_set.layout.mounts.push(scratch);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::CLAIMS_GO_WITH_SET,
             base,
-            hit: |seen| {
-                seen.objects.stateful_set.deletes_claims_when_deleted = true;
-                seen.objects.stateful_set.deletion = Some(at(-5));
+            trigger: |snapshot| {
+                snapshot.objects.stateful_set.deletes_claims_when_deleted = true;
+                snapshot.objects.stateful_set.deletion_timestamp = Some(time_at(-5));
             },
-            miss: |seen| seen.objects.stateful_set.deletion = Some(at(-5)),
+            near_miss: |snapshot| {
+                snapshot.objects.stateful_set.deletion_timestamp = Some(time_at(-5));
+            },
         },
-        Case {
+        RuleCase {
             rule: &rule::FLUSH_NOT_ONE,
             base,
-            hit: |seen| server_of(seen, 1).flush_log_at_commit = 2,
-            miss: nothing,
+            trigger: |snapshot| server_report_mut(snapshot, 1).flush_log_at_commit = 2,
+            near_miss: no_change,
         },
-        Case {
-            rule: &unseen::POD_UNRESPONSIVE,
+        RuleCase {
+            rule: &unreadable::POD_UNRESPONSIVE,
             base,
-            hit: |seen| hide(seen, 1, timed_out()),
-            miss: super::kubernetes::dead_node,
+            trigger: |snapshot| make_unknown(snapshot, 1, timed_out()),
+            near_miss: super::kubernetes::fail_node,
         },
-        Case {
-            rule: &unseen::EXEC_FORBIDDEN,
+        RuleCase {
+            rule: &unreadable::EXEC_FORBIDDEN,
             base,
-            hit: |seen| {
+            trigger: |snapshot| {
                 (0..3).for_each(|n| {
-                    hide(
-                        seen,
+                    make_unknown(
+                        snapshot,
                         n,
                         Why::Forbidden("create pods/exec in namespace shop".to_owned()),
                     );
                 });
             },
-            miss: |seen| {
-                seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
+            near_miss: |snapshot| {
+                snapshot.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
             },
         },
-        obstacle(&unseen::WRONG_PASSWORD, |seen| {
-            obstruct(seen, 1, Obstacle::WrongPassword);
+        obstacle_case(&unreadable::WRONG_PASSWORD, |snapshot| {
+            obstruct_sql(snapshot, 1, SqlObstacle::WrongPassword);
         }),
-        obstacle(&unseen::NO_PASSWORD, |seen| {
-            obstruct(seen, 1, Obstacle::NoPassword);
+        obstacle_case(&unreadable::NO_PASSWORD, |snapshot| {
+            obstruct_sql(snapshot, 1, SqlObstacle::NoPassword);
         }),
-        obstacle(&unseen::NO_CLIENT, |seen| {
-            obstruct(seen, 1, Obstacle::NoClient);
+        obstacle_case(&unreadable::NO_CLIENT, |snapshot| {
+            obstruct_sql(snapshot, 1, SqlObstacle::NoClient);
         }),
-        obstacle(&unseen::TOO_MANY_CONNECTIONS, |seen| {
-            obstruct(seen, 1, Obstacle::AccountLimit);
+        obstacle_case(&unreadable::TOO_MANY_CONNECTIONS, |snapshot| {
+            obstruct_sql(snapshot, 1, SqlObstacle::AccountLimit);
         }),
-        obstacle(&unseen::TLS_DISAGREES, |seen| {
-            obstruct(seen, 1, Obstacle::Tls);
+        obstacle_case(&unreadable::TLS_DISAGREES, |snapshot| {
+            obstruct_sql(snapshot, 1, SqlObstacle::Tls);
         }),
-        Case {
-            rule: &unseen::NO_SOCKET,
+        RuleCase {
+            rule: &unreadable::NO_SOCKET,
             base,
-            hit: |seen| {
-                obstruct(seen, 1, Obstacle::NoSocket);
-                member_of(seen, 1).files = Fact::Unknown(timed_out());
+            trigger: |snapshot| {
+                obstruct_sql(snapshot, 1, SqlObstacle::NoSocket);
+                member_of(snapshot, 1).files = Fact::Unknown(timed_out());
             },
-            miss: |seen| obstruct(seen, 1, Obstacle::NoSocket),
+            near_miss: |snapshot| obstruct_sql(snapshot, 1, SqlObstacle::NoSocket),
         },
-        Case {
-            rule: &unseen::SQL_FAILED,
+        RuleCase {
+            rule: &unreadable::SQL_FAILED,
             base,
-            hit: |seen| hide(seen, 1, Why::Failed("the stream was cut".to_owned())),
-            miss: |seen| {
-                hide(seen, 1, timed_out());
+            trigger: |snapshot| {
+                make_unknown(snapshot, 1, Why::Failed("the stream was cut".to_owned()));
+            },
+            near_miss: |snapshot| {
+                make_unknown(snapshot, 1, timed_out());
             },
         },
-        Case {
-            rule: &unseen::FILES_UNREADABLE,
+        RuleCase {
+            rule: &unreadable::FILES_UNREADABLE,
             base,
-            hit: |seen| {
-                member_of(seen, 1).files =
+            trigger: |snapshot| {
+                member_of(snapshot, 1).files =
                     Fact::Unknown(Why::Failed("no data directory was found".to_owned()));
             },
-            miss: |seen| hide(seen, 1, Why::Failed("the stream was cut".to_owned())),
-        },
-        Case {
-            rule: &unseen::EXTRAS_UNREADABLE,
-            base,
-            hit: |seen| {
-                seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
+            near_miss: |snapshot| {
+                make_unknown(snapshot, 1, Why::Failed("the stream was cut".to_owned()));
             },
-            miss: |seen| seen.objects.nodes = Fact::Unknown(Why::NotAsked),
         },
-        Case {
-            rule: &unseen::NOT_ASKED,
+        RuleCase {
+            rule: &unreadable::EXTRAS_UNREADABLE,
             base,
-            hit: |seen| (0..3).for_each(|n| hide(seen, n, Why::NotAsked)),
-            miss: |seen| {
-                (0..3).for_each(|n| hide(seen, n, timed_out()));
+            trigger: |snapshot| {
+                snapshot.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
+            },
+            near_miss: |snapshot| snapshot.objects.nodes = Fact::Unknown(Why::NotAsked),
+        },
+        RuleCase {
+            rule: &unreadable::NOT_ASKED,
+            base,
+            trigger: |snapshot| (0..3).for_each(|n| make_unknown(snapshot, n, Why::NotAsked)),
+            near_miss: |snapshot| {
+                (0..3).for_each(|n| make_unknown(snapshot, n, timed_out()));
             },
         },
     ]
 }
 
-/// An obstacle to SQL, against another one.
-fn obstacle(rule: &'static Rule, hit: fn(&mut Snapshot)) -> Case {
-    Case {
+/// A case for one obstacle to SQL, with another obstacle as its near miss.
+fn obstacle_case(rule: &'static Rule, trigger: fn(&mut Snapshot)) -> RuleCase {
+    RuleCase {
         rule,
         base: healthy_galera,
-        hit,
-        miss: |seen| obstruct(seen, 1, Obstacle::Starting),
+        trigger,
+        near_miss: |snapshot| obstruct_sql(snapshot, 1, SqlObstacle::Starting),
     }
 }
 
-fn claims(seen: &mut Snapshot) -> &mut Vec<Claim> {
-    match &mut seen.objects.claims {
+fn claims_of(snapshot: &mut Snapshot) -> &mut Vec<Claim> {
+    match &mut snapshot.objects.claims {
         Fact::Known(claims) => claims,
         Fact::Unknown(why) => panic!("the PVCs are unknown: {why}"),
     }
 }
 
-fn used(seen: &mut Snapshot, percent: u64) {
-    files_of(seen, 1).space = Space {
+fn set_used_percent(snapshot: &mut Snapshot, percent: u64) {
+    member_files_mut(snapshot, 1).space = DiskSpace {
         total: 1000,
         used: percent * 10,
         available: 1000 - percent * 10,
     };
 }
 
-fn pending(seen: &mut Snapshot, reason: &str) {
-    stop(seen, 1, ContainerState::Unreported);
-    let pod = pod_of(seen, 1);
-    pod.unscheduled = Some(format!("Unschedulable: {reason}"));
+fn make_claim_pending(snapshot: &mut Snapshot, reason: &str) {
+    stop_container(snapshot, 1, ContainerState::Unreported);
+    let pod = pod_of(snapshot, 1);
+    pod.unscheduled_reason = Some(format!("Unschedulable: {reason}"));
     pod.node = None;
-    claims(seen)[1].phase = "Pending".to_owned();
+    claims_of(snapshot)[1].phase = "Pending".to_owned();
 }
 
 #[test]
@@ -208,35 +218,35 @@ fn a_pending_pvc_and_its_pending_pod_are_one_finding() {
         ("pod has unbound immediate PersistentVolumeClaims", "MDB413"),
         ("3 Insufficient memory", "MDB105"),
     ] {
-        let mut seen = single();
-        stop(&mut seen, 0, ContainerState::Unreported);
-        pod_of(&mut seen, 0).unscheduled = Some(reason.to_owned());
-        claims(&mut seen)[0].phase = "Pending".to_owned();
-        assert_eq!(alarms(&seen), [code]);
+        let mut snapshot = single_server_snapshot();
+        stop_container(&mut snapshot, 0, ContainerState::Unreported);
+        pod_of(&mut snapshot, 0).unscheduled_reason = Some(reason.to_owned());
+        claims_of(&mut snapshot)[0].phase = "Pending".to_owned();
+        assert_eq!(warning_codes(&snapshot), [code]);
     }
 }
 
 #[test]
-fn a_doomed_volume_is_critical_and_the_next_command_saves_it() {
-    let mut seen = single();
-    claims(&mut seen)[0].deletion = Some(at(-5));
-    let answer = verdict(&seen);
-    assert_eq!(answer.state, crate::decide::verdict::State::Critical);
+fn a_terminating_pvc_is_critical_and_the_next_command_saves_its_volume() {
+    let mut snapshot = single_server_snapshot();
+    claims_of(&mut snapshot)[0].deletion_timestamp = Some(time_at(-5));
+    let result = compute_verdict(&snapshot);
+    assert_eq!(result.state, crate::decide::verdict::ClusterState::Critical);
     let command = r#"["patch", "pv", "pv-0", "-p", "{\"spec\":{\"persistentVolumeReclaimPolicy\":\"Retain\"}}"]"#;
     assert_eq!(
-        format!("{:?}", answer.findings[0].next),
+        format!("{:?}", result.findings[0].next_commands),
         format!("[Kubectl({command})]")
     );
 }
 
 #[test]
 fn a_data_directory_below_its_mount_is_on_that_volume() {
-    let mut seen = single();
-    files_of(&mut seen, 0).datadir = "/var/lib/mysql/data".to_owned();
-    assert!(!codes(&seen).contains("MDB421"));
-    files_of(&mut seen, 0).datadir = "/var/lib/mysql-files".to_owned();
+    let mut snapshot = single_server_snapshot();
+    member_files_mut(&mut snapshot, 0).datadir = "/var/lib/mysql/data".to_owned();
+    assert!(!finding_codes(&snapshot).contains("MDB421"));
+    member_files_mut(&mut snapshot, 0).datadir = "/var/lib/mysql-files".to_owned();
     assert!(
-        codes(&seen).contains("MDB421"),
+        finding_codes(&snapshot).contains("MDB421"),
         "no volume is mounted there"
     );
 }

@@ -4,36 +4,39 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 use bed::Bed;
-use bed::progress::Progress;
-use bed::testing::plugin::BINARY;
-use bed::testing::shape::NAME;
+use bed::progress::ProgressReporter;
+use bed::testing::plugin::BINARY_ENV_VAR;
+use bed::testing::shape::CLUSTER_NAME;
 
-use super::cargo::build;
-use super::demo::{self, NAMESPACE, Source};
-use super::shell::equip;
+use super::cargo::cargo_build;
+use super::demo::{self, DEMO_NAMESPACE, DemoSource};
+use super::shell::set_bed_environment;
 
-/// Runs the benchmark inside the bed's network; `words` choose parts of it.
+/// Runs the benchmark inside the bed's network; `parts` selects parts of it.
 ///
 /// # Errors
-/// One sentence about what does not work. Being slow is no error.
-pub fn run(bed: &Bed, words: &[String]) -> Result<ExitCode> {
-    // Before the plugin: both builds write it to the same place, and the one for benchmarks holds what only tests need.
-    let speed = build(&[
+/// A one-sentence description of what does not work. A slow result is not an error.
+pub fn run(bed: &Bed, parts: &[String]) -> Result<ExitCode> {
+    // Build this before the plugin: both builds write the plugin to the same path, and the
+    // benchmark build includes test-only code.
+    let speed = cargo_build(&[
         "bench",
         "--package=kubectl-mariadb",
         "--bench=speed",
         "--no-run",
     ])?;
-    let plugin = demo::ready(bed, Source::Plain, &Progress::new())?;
+    let plugin = demo::prepare_demo(bed, DemoSource::Plain, &ProgressReporter::new())?;
+
     bed.enter_network()?;
-    let mut bench = Command::new(speed.test("speed")?);
-    equip(&mut bench, bed, plugin.parent())?;
+    let mut bench = Command::new(speed.test_path("speed")?);
+    set_bed_environment(&mut bench, bed, plugin.parent())?;
     bench
-        .args(words)
-        .env(BINARY, &plugin)
-        .env("SPEED_CLUSTER", format!("{NAMESPACE}/{NAME}"));
-    let ended = bench.status().context("The benchmark cannot be started")?;
-    Ok(if ended.success() {
+        .args(parts)
+        .env(BINARY_ENV_VAR, &plugin)
+        .env("SPEED_CLUSTER", format!("{DEMO_NAMESPACE}/{CLUSTER_NAME}"));
+
+    let status = bench.status().context("The benchmark cannot be started")?;
+    Ok(if status.success() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

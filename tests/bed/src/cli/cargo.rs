@@ -8,10 +8,10 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
-/// The programs that one build made.
-pub struct Built(Vec<Program>);
+/// The executables that one cargo build produced.
+pub struct BuildArtifacts(Vec<Executable>);
 
-struct Program {
+struct Executable {
     name: String,
     is_test: bool,
     path: PathBuf,
@@ -19,36 +19,37 @@ struct Program {
 
 /// One of the lines that cargo prints with `--message-format=json`.
 #[derive(Deserialize)]
-struct Message {
+struct CargoMessage {
     executable: Option<PathBuf>,
-    target: Option<Target>,
-    profile: Option<Profile>,
+    target: Option<CargoTarget>,
+    profile: Option<CargoProfile>,
 }
 
 #[derive(Deserialize)]
-struct Target {
+struct CargoTarget {
     name: String,
 }
 
 #[derive(Deserialize)]
-struct Profile {
-    test: bool,
+struct CargoProfile {
+    #[serde(rename = "test")]
+    is_test: bool,
 }
 
-impl Built {
-    /// The program `name` as users run it.
+impl BuildArtifacts {
+    /// The path of the binary `name`.
     ///
     /// # Errors
-    /// This build did not make it.
-    pub fn program(&self, name: &str) -> Result<&Path> {
+    /// If this build did not produce it.
+    pub fn binary_path(&self, name: &str) -> Result<&Path> {
         self.find(name, false)
     }
 
-    /// The test program `name`.
+    /// The path of the test executable `name`.
     ///
     /// # Errors
-    /// This build did not make it.
-    pub fn test(&self, name: &str) -> Result<&Path> {
+    /// If this build did not produce it.
+    pub fn test_path(&self, name: &str) -> Result<&Path> {
         self.find(name, true)
     }
 
@@ -63,48 +64,50 @@ impl Built {
     }
 }
 
-/// `cargo args…` in the workspace.
-pub fn cargo(args: &[&str]) -> Command {
-    // `cargo run` names the cargo that runs this.
+/// Builds the command `cargo args…`, to be run in the workspace.
+pub fn cargo_command(args: &[&str]) -> Command {
+    // `cargo run` sets CARGO to the cargo that runs this program.
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
         .args(args)
-        .current_dir(workspace())
+        .current_dir(workspace_root())
         .stdin(Stdio::null());
     cargo
 }
 
-/// Builds what `args` say.
+/// Runs the cargo build that `args` describe and returns its executables.
 ///
 /// # Errors
-/// If it does not build; cargo has said why.
-pub fn build(args: &[&str]) -> Result<Built> {
-    let mut child = cargo(args)
+/// If the build fails; cargo has printed the reason.
+pub fn cargo_build(args: &[&str]) -> Result<BuildArtifacts> {
+    let mut child = cargo_command(args)
         .args(["--quiet", "--message-format=json-render-diagnostics"])
         .stdout(Stdio::piped())
         .spawn()
         .context("cargo cannot be started")?;
     let stdout = child.stdout.take().context("cargo has no output")?;
-    let mut built = Vec::new();
+
+    let mut executables = Vec::new();
     for line in BufReader::new(stdout).lines() {
-        let message: Message = serde_json::from_str(&line?)?;
+        let message: CargoMessage = serde_json::from_str(&line?)?;
         if let (Some(path), Some(target), Some(profile)) =
             (message.executable, message.target, message.profile)
         {
-            built.push(Program {
+            executables.push(Executable {
                 name: target.name,
-                is_test: profile.test,
+                is_test: profile.is_test,
                 path,
             });
         }
     }
+
     if !child.wait()?.success() {
         bail!("`cargo {}` failed; its messages are above.", args.join(" "));
     }
-    Ok(Built(built))
+    Ok(BuildArtifacts(executables))
 }
 
-pub fn workspace() -> PathBuf {
+pub fn workspace_root() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package.ancestors().nth(2).unwrap_or(package).to_owned()
 }

@@ -7,20 +7,22 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bed::progress::Progress;
-use bed::testing::shape::{Kind, NAME, Secrets, Shape, Version};
-use bed::{Bed, Options};
+use bed::progress::ProgressReporter;
+use bed::testing::shape::{
+    CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, MariadbSeries,
+};
+use bed::{Bed, UpOptions};
 use serde_json::json;
 
-use super::cargo::build;
-use super::shell::equip;
+use super::cargo::cargo_build;
+use super::shell::set_bed_environment;
 
-/// Of the cluster from a plain StatefulSet.
-pub const NAMESPACE: &str = "demo";
+/// The namespace of the demo cluster that runs from a plain StatefulSet.
+pub const DEMO_NAMESPACE: &str = "demo";
 
 /// Where to show it.
 #[derive(clap::Args)]
-pub struct Args {
+pub struct DemoArgs {
     /// Show it on your own cluster: the kubeconfig to use. Nothing but the plugin is built
     #[arg(long)]
     kubeconfig: Option<PathBuf>,
@@ -28,12 +30,12 @@ pub struct Args {
     #[arg(long)]
     context: Option<String>,
     /// Who runs the cluster that is shown
-    #[arg(long, value_enum, default_value_t = Source::Plain, conflicts_with_all = ["kubeconfig", "context"])]
-    source: Source,
+    #[arg(long, value_enum, default_value_t = DemoSource::Plain, conflicts_with_all = ["kubeconfig", "context"])]
+    source: DemoSource,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Source {
+pub enum DemoSource {
     /// A StatefulSet written by hand
     Plain,
     /// mariadb-operator
@@ -42,24 +44,24 @@ pub enum Source {
     Bitnami,
 }
 
-impl Source {
-    fn shape(self) -> Shape {
+impl DemoSource {
+    fn shape(self) -> ClusterShape {
         match self {
-            Self::Plain => Shape::new(Kind::Galera, Version::V11_8),
-            Self::Operator => Shape::operator(Kind::Galera, Version::V11_8),
-            Self::Bitnami => Shape::bitnami(Version::V11_8),
+            Self::Plain => ClusterShape::new(ClusterKind::Galera, MariadbSeries::V11_8),
+            Self::Operator => ClusterShape::operator(ClusterKind::Galera, MariadbSeries::V11_8),
+            Self::Bitnami => ClusterShape::bitnami(MariadbSeries::V11_8),
         }
     }
 
     const fn namespace(self) -> &'static str {
         match self {
-            Self::Plain => NAMESPACE,
+            Self::Plain => DEMO_NAMESPACE,
             Self::Operator => "demo-operator",
             Self::Bitnami => "demo-bitnami",
         }
     }
 
-    const fn spoken(self) -> &'static str {
+    const fn description(self) -> &'static str {
         match self {
             Self::Plain => "a plain StatefulSet",
             Self::Operator => "mariadb-operator",
@@ -68,8 +70,8 @@ impl Source {
     }
 }
 
-impl Args {
-    pub const fn on_own_cluster(&self) -> bool {
+impl DemoArgs {
+    pub const fn uses_own_cluster(&self) -> bool {
         self.kubeconfig.is_some() || self.context.is_some()
     }
 }
@@ -77,52 +79,64 @@ impl Args {
 /// Shows the plugin on a new cluster in `bed`, or on the user's own clusters.
 ///
 /// # Errors
-/// One sentence about what does not work.
-pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
-    let progress = Progress::new();
-    if args.on_own_cluster() {
-        return own_cluster(&plugin(Profile::Release, &progress)?, args);
+/// A one-sentence description of what does not work.
+pub fn run(bed: &Bed, args: &DemoArgs) -> Result<ExitCode> {
+    let progress = ProgressReporter::new();
+    if args.uses_own_cluster() {
+        return run_on_own_cluster(&build_plugin(BuildProfile::Release, &progress)?, args);
     }
-    let plugin = ready(bed, args.source, &progress)?;
+
+    let plugin = prepare_demo(bed, args.source, &progress)?;
     let namespace = args.source.namespace();
-    println!("\n$ kubectl mariadb status -n {namespace} {NAME}");
-    let mut status = bed.run(&["kubectl", "mariadb", "status", "-n", namespace, NAME]);
-    equip(&mut status, bed, plugin.parent())?;
-    let ended = status.status().context("kubectl cannot be started")?;
+    println!("\n$ kubectl mariadb status -n {namespace} {CLUSTER_NAME}");
+    let mut status = bed.command(&[
+        "kubectl",
+        "mariadb",
+        "status",
+        "-n",
+        namespace,
+        CLUSTER_NAME,
+    ]);
+    set_bed_environment(&mut status, bed, plugin.parent())?;
+    let exit_status = status.status().context("kubectl cannot be started")?;
+
     print_next_steps(bed, namespace);
-    Ok(code_of(ended))
+    Ok(to_exit_code(exit_status))
 }
 
-/// Brings up the bed, the plugin and the cluster `NAME` of `source`; returns where the plugin is.
+/// Brings up the bed, builds the plugin and starts the demo cluster of `source`. Returns the
+/// plugin's path.
 ///
 /// # Errors
-/// One sentence about what does not work.
-pub fn ready(bed: &Bed, source: Source, progress: &Progress) -> Result<PathBuf> {
-    let options = Options {
-        operator: source == Source::Operator,
+/// A one-sentence description of what does not work.
+pub fn prepare_demo(bed: &Bed, source: DemoSource, progress: &ProgressReporter) -> Result<PathBuf> {
+    let options = UpOptions {
+        with_operator: source == DemoSource::Operator,
         progress: progress.clone(),
-        ..Options::default()
+        ..UpOptions::default()
     };
     let plugin = std::thread::scope(|scope| {
-        // Each of the two leaves a core idle now and then.
-        let built = scope.spawn(|| plugin(Profile::Dev, progress));
+        // Run both in parallel: each leaves a core idle now and then.
+        let built = scope.spawn(|| build_plugin(BuildProfile::Dev, progress));
         bed.up(&options)?;
         built
             .join()
             .map_err(|_| anyhow::anyhow!("The build of the plugin panicked."))?
     })?;
-    create(bed, source)?;
-    let (namespace, from) = (source.namespace(), source.spoken());
-    let waiting = format!("starting a Galera cluster of three members from {from}");
-    progress.during(waiting, Some(Duration::from_secs(40)), |_| {
-        let set = format!("statefulset/{NAME}");
-        let ready: &[&str] = match source {
-            Source::Operator => &["wait", "--for=condition=Ready", "mariadb.k8s.mariadb.com", NAME],
-            Source::Plain | Source::Bitnami => &["rollout", "status", &set],
+
+    create_cluster(bed, source)?;
+    let namespace = source.namespace();
+    let from = source.description();
+    let activity = format!("starting a Galera cluster of three members from {from}");
+    progress.run_step(activity, Some(Duration::from_secs(40)), |_| {
+        let set = format!("statefulset/{CLUSTER_NAME}");
+        let wait_args: &[&str] = match source {
+            DemoSource::Operator => &["wait", "--for=condition=Ready", "mariadb.k8s.mariadb.com", CLUSTER_NAME],
+            DemoSource::Plain | DemoSource::Bitnami => &["rollout", "status", &set],
         };
-        let ended = bed.kubectl(ready).args(["--timeout=300s", "--namespace", namespace]).output()?;
+        let output = bed.kubectl(wait_args).args(["--timeout=300s", "--namespace", namespace]).output()?;
         ensure!(
-            ended.status.success(),
+            output.status.success(),
             "The Galera cluster does not start; look at it with `cargo bed shell -- kubectl -n {namespace} describe pods`."
         );
         Ok(())
@@ -132,29 +146,29 @@ pub fn ready(bed: &Bed, source: Source, progress: &Progress) -> Result<PathBuf> 
 
 /// How the plugin is built.
 #[derive(Clone, Copy)]
-enum Profile {
-    /// Sooner, and the tests use the same build.
+enum BuildProfile {
+    /// The dev profile, which the tests share, so it is ready sooner.
     Dev,
-    /// To keep.
+    /// The release profile, for a binary that the user keeps.
     Release,
 }
 
-fn plugin(profile: Profile, progress: &Progress) -> Result<PathBuf> {
-    let (name, usual) = match profile {
-        Profile::Dev => ("dev", 330),
-        Profile::Release => ("release", 220),
+fn build_plugin(profile: BuildProfile, progress: &ProgressReporter) -> Result<PathBuf> {
+    let (name, usual_seconds) = match profile {
+        BuildProfile::Dev => ("dev", 330),
+        BuildProfile::Release => ("release", 220),
     };
-    progress.during(
+    progress.run_step(
         "building the plugin",
-        Some(Duration::from_secs(usual)),
+        Some(Duration::from_secs(usual_seconds)),
         |_| {
-            let built = build(&["build", "--profile", name, "--package=kubectl-mariadb"])?;
-            built.program("kubectl-mariadb").map(Path::to_owned)
+            let built = cargo_build(&["build", "--profile", name, "--package=kubectl-mariadb"])?;
+            built.binary_path("kubectl-mariadb").map(Path::to_owned)
         },
     )
 }
 
-fn own_cluster(plugin: &Path, args: &Args) -> Result<ExitCode> {
+fn run_on_own_cluster(plugin: &Path, args: &DemoArgs) -> Result<ExitCode> {
     let mut status = Command::new(plugin);
     status.args(["status", "--all-namespaces"]);
     if let Some(kubeconfig) = &args.kubeconfig {
@@ -163,37 +177,39 @@ fn own_cluster(plugin: &Path, args: &Args) -> Result<ExitCode> {
     if let Some(context) = &args.context {
         status.arg("--context").arg(context);
     }
-    let ended = status.status().context("The plugin cannot be started")?;
+
+    let exit_status = status.status().context("The plugin cannot be started")?;
     println!(
         "\nThe plugin is {}; copy it to a folder of your PATH and say `kubectl mariadb --help`.",
         plugin.display()
     );
-    Ok(code_of(ended))
+    Ok(to_exit_code(exit_status))
 }
 
-/// Applies the cluster; what is there already stays as it is.
-fn create(bed: &Bed, source: Source) -> Result<()> {
+/// Applies the objects of the demo cluster; existing Secrets are kept.
+fn create_cluster(bed: &Bed, source: DemoSource) -> Result<()> {
     let namespace = source.namespace();
-    let secrets = Secrets {
-        root: password()?,
-        writer: password()?,
-        replication: password()?,
+    let secrets = ClusterPasswords {
+        root: random_password()?,
+        writer: random_password()?,
+        replication: random_password()?,
     };
     let mut objects =
         vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})];
     objects.extend(source.shape().objects(&secrets));
     // The passwords of a running cluster must not change under it.
-    let (new, rest): (Vec<_>, Vec<_>) = objects
+    let (secret_objects, other_objects): (Vec<_>, Vec<_>) = objects
         .into_iter()
         .partition(|object| object["kind"] == "Secret");
+
     for (verb, items, may_exist) in [
-        ("apply", &rest[..1], false),
-        ("create", &new[..], true),
-        ("apply", &rest[1..], false),
+        ("apply", &other_objects[..1], false),
+        ("create", &secret_objects[..], true),
+        ("apply", &other_objects[1..], false),
     ] {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string();
         let args = [verb, "--namespace", namespace, "--filename=-"];
-        match bed::command::output_of_input(&mut bed.kubectl(&args), &list) {
+        match bed::command::run_with_input(&mut bed.kubectl(&args), &list) {
             Err(cause) if may_exist && cause.to_string().contains("AlreadyExists") => {}
             result => drop(result.context("The Galera cluster cannot be created")?),
         }
@@ -201,14 +217,14 @@ fn create(bed: &Bed, source: Source) -> Result<()> {
     Ok(())
 }
 
-/// 128 bits of the kernel's randomness.
-fn password() -> Result<String> {
+/// Generates a password from 128 random bits.
+fn random_password() -> Result<String> {
     let mut bytes = [0; 16];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-fn code_of(status: std::process::ExitStatus) -> ExitCode {
+fn to_exit_code(status: std::process::ExitStatus) -> ExitCode {
     status
         .code()
         .and_then(|code| u8::try_from(code).ok())
@@ -226,12 +242,12 @@ fn print_next_steps(bed: &Bed, namespace: &str) {
         "
 Next steps:
   {cargo_bed} shell                      a shell with kubectl and kubectl mariadb; the cluster is in namespace {namespace}
-  {cargo_bed} shell -- kubectl mariadb status -n {namespace} {NAME}
+  {cargo_bed} shell -- kubectl mariadb status -n {namespace} {CLUSTER_NAME}
 Break something and look again:
   {cargo_bed} node n2 off                cut a node's power (`on` gives it back)
   {cargo_bed} node n3 cut                pull a node's network cable (`heal` plugs it in)
   {cargo_bed} api-server kill            (`start` brings it back)
-  {cargo_bed} shell -- kubectl -n {namespace} delete pod {NAME}-1
+  {cargo_bed} shell -- kubectl -n {namespace} delete pod {CLUSTER_NAME}-1
 Take it down:
   {cargo_bed} down                       keeps its state for the next `up`; --purge throws it away"
     );

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use bed::Bed;
 
-/// Becomes `words`, or the user's shell without any.
+/// Replaces this process with the command `words`, or with the user's shell if `words` is empty.
 ///
 /// # Errors
 /// If the bed is not up or the program cannot be started.
@@ -30,22 +30,29 @@ pub fn run(bed: &Bed, words: &[String]) -> Result<()> {
             Command::new(&shell)
         }
     };
-    equip(&mut command, bed, newest_plugin().as_deref())?;
+
+    set_bed_environment(&mut command, bed, newest_plugin_dir().as_deref())?;
     let cause = command.exec();
     let program = words.first().unwrap_or(&shell);
     Err(cause).with_context(|| format!("{program} cannot be started"))
 }
 
-/// Gives `command` the bed's kubeconfig, and a PATH that begins with `kubectl` and the folder of the plugin.
+/// Gives `command` the bed's kubeconfig, and a PATH that begins with the folders of `kubectl` and
+/// of the plugin.
 ///
 /// # Errors
-/// If PATH holds something that no PATH can hold.
-pub fn equip(command: &mut Command, bed: &Bed, plugin: Option<&Path>) -> Result<()> {
-    let mut path = vec![bed.layout().bin()];
-    path.extend(plugin.map(Path::to_owned));
+/// If a folder cannot be part of PATH.
+pub fn set_bed_environment(
+    command: &mut Command,
+    bed: &Bed,
+    plugin_dir: Option<&Path>,
+) -> Result<()> {
+    let mut path = vec![bed.layout().bin_dir()];
+    path.extend(plugin_dir.map(Path::to_owned));
     let inherited = env::var_os("PATH").unwrap_or_default();
     path.extend(env::split_paths(&inherited));
     let path: OsString = env::join_paths(path)?;
+
     command
         .env("PATH", path)
         .env("KUBECONFIG", bed.kubeconfig())
@@ -53,21 +60,22 @@ pub fn equip(command: &mut Command, bed: &Bed, plugin: Option<&Path>) -> Result<
     Ok(())
 }
 
-/// The folder of the plugin that was built last, debug or release, beside this program.
-fn newest_plugin() -> Option<PathBuf> {
-    let own = env::current_exe().ok()?;
-    let target = own.parent()?.parent()?;
+/// The folder (debug or release, beside this program) of the most recently built plugin.
+fn newest_plugin_dir() -> Option<PathBuf> {
+    let current_exe = env::current_exe().ok()?;
+    let target = current_exe.parent()?.parent()?;
+
     ["debug", "release"]
         .into_iter()
         .map(|profile| target.join(profile))
         .filter_map(|folder| {
-            let built = folder
+            let modified = folder
                 .join("kubectl-mariadb")
                 .metadata()
                 .ok()?
                 .modified()
                 .ok()?;
-            Some((built, folder))
+            Some((modified, folder))
         })
         .max()
         .map(|(_, folder)| folder)

@@ -8,18 +8,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use bed::host;
-use bed::progress::{Progress, spoken};
-use bed::testing::plugin::BINARY;
+use bed::progress::{ProgressReporter, format_duration};
+use bed::testing::plugin::BINARY_ENV_VAR;
 use bed::testing::reliability;
-use bed::{Bed, Options};
+use bed::{Bed, UpOptions};
 use jiff::SignedDuration;
 
-use super::cargo::{Built, build, cargo, workspace};
+use super::cargo::{BuildArtifacts, cargo_build, cargo_command, workspace_root};
 
 /// What is asked for.
 #[derive(clap::Args)]
-pub struct Args {
-    /// Every trial on real servers, not just a selection; leaves out those that have passed with these sources
+pub struct TestArgs {
+    /// Every trial on real servers, not just a selection; leaves out those that have passed with
+    /// these sources
     #[arg(long)]
     all: bool,
     /// With --all: start no further trial after this time, such as 40m
@@ -35,102 +36,111 @@ pub struct Args {
     filter: Vec<String>,
 }
 
-/// What a tier came to.
-struct Outcome {
-    tier: &'static str,
-    count: Count,
-    /// Why it could not be run or to its end.
-    broken: Option<String>,
-    took: Duration,
+/// The result of one tier of tests.
+struct TierOutcome {
+    name: &'static str,
+    counts: TestCounts,
+    /// Why the tier could not be started or completed.
+    error: Option<String>,
+    duration: Duration,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Count {
+struct TestCounts {
     passed: u32,
     failed: u32,
-    /// Not run: the time was up.
+    /// Tests that were not run because the time limit was reached.
     ignored: u32,
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for TierOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Count { passed, failed, .. } = self.count;
-        let took = spoken(self.took);
+        let TestCounts { passed, failed, .. } = self.counts;
+        let duration = format_duration(self.duration);
         write!(
             f,
-            "{:34} {passed:>5} passed {failed:>4} failed {took:>14}",
-            self.tier
+            "{:34} {passed:>5} passed {failed:>4} failed {duration:>14}",
+            self.name
         )?;
-        match &self.broken {
+        match &self.error {
             Some(why) => write!(f, "   {why}"),
             None => Ok(()),
         }
     }
 }
 
-/// Runs the tiers one after the other, whatever becomes of each.
+/// Runs the tiers one after the other, even if one fails.
 ///
 /// # Errors
-/// If the bed has no possible name.
-pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
-    let began = Instant::now();
-    let api = Bed::open(&format!("{}api", bed.layout().name()))?;
+/// If the name of the API-only bed is invalid.
+pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
+    let start = Instant::now();
+    let api_bed = Bed::open(&format!("{}api", bed.layout().name()))?;
     let mut outcomes = Vec::new();
     if args.filter.is_empty() {
-        outcomes.push(tier("formatting", || check(&["fmt", "--all", "--check"])));
-        outcomes.push(tier("shell scripts", check_shell_scripts));
+        outcomes.push(run_tier("formatting", || {
+            run_cargo_check(&["fmt", "--all", "--check"])
+        }));
+        outcomes.push(run_tier("shell scripts", check_shell_scripts));
         // `--all-targets` leaves out the tests that require a bed.
         for (name, targets) in [
             ("lints", "--all-targets"),
             ("lints of the trials", "--test=*"),
         ] {
-            outcomes.push(tier(name, || {
-                check(&["clippy", "--quiet", targets, "--", "--deny=warnings"])
+            outcomes.push(run_tier(name, || {
+                run_cargo_check(&["clippy", "--quiet", targets, "--", "--deny=warnings"])
             }));
         }
     }
+
     let mut built = None;
-    outcomes.push(tier("build", || {
-        // All at once: whatever is built with fewer packages has its dependencies with other features, and builds them again.
-        built = Some(build(&["test", "--no-run", "--lib", "--bins", "--test=*"])?);
-        Ok(Count::default())
+    outcomes.push(run_tier("build", || {
+        // Build everything at once: a build of fewer packages enables other features in the
+        // dependencies and would rebuild them.
+        built = Some(cargo_build(&[
+            "test", "--no-run", "--lib", "--bins", "--test=*",
+        ])?);
+        Ok(TestCounts::default())
     }));
     if let Some(built) = &built {
-        outcomes.push(tier("tiers 1 and 2: hermetic", || {
-            counted(cargo(&["quick"]).args(&args.filter))
+        outcomes.push(run_tier("tiers 1 and 2: hermetic", || {
+            run_and_count(cargo_command(&["quick"]).args(&args.filter))
         }));
-        let api_only = Options {
+        let api_only = UpOptions {
             api_only: true,
-            ..Options::default()
+            ..UpOptions::default()
         };
-        outcomes.push(tier("tier 3: API server without nodes", || {
-            on_bed(&api, &api_only, &["api"], built, args)
+        outcomes.push(run_tier("tier 3: API server without nodes", || {
+            run_tests_on_bed(&api_bed, &api_only, &["api"], built, args)
         }));
-        outcomes.push(tier("tier 4: the bed", || {
-            on_bed(bed, &Options::default(), &["images", "e2e"], built, args)
+        outcomes.push(run_tier("tier 4: the bed", || {
+            run_tests_on_bed(bed, &UpOptions::default(), &["images", "e2e"], built, args)
         }));
     }
+
     if args.all {
-        outcomes.push(tier("docs/reliability.md", || {
-            reliability::update(bed.layout().root()).map(|()| Count::default())
+        outcomes.push(run_tier("docs/reliability.md", || {
+            reliability::update_page(bed.layout().root()).map(|()| TestCounts::default())
         }));
     }
-    Ok(summary(bed, &outcomes, began.elapsed()))
+
+    Ok(print_summary(bed, &outcomes, start.elapsed()))
 }
 
-fn summary(bed: &Bed, outcomes: &[Outcome], took: Duration) -> ExitCode {
+fn print_summary(bed: &Bed, outcomes: &[TierOutcome], duration: Duration) -> ExitCode {
     println!("\n{}", "─".repeat(72));
     for outcome in outcomes {
         println!("{outcome}");
     }
-    let count = outcomes
-        .iter()
-        .fold(Count::default(), |sum, outcome| sum.and(outcome.total()));
+
+    let count = outcomes.iter().fold(TestCounts::default(), |sum, outcome| {
+        sum.plus(outcome.total())
+    });
     if count.failed > 0 {
-        let kept = bed.layout().root().join("kept");
+        let kept_logs_dir = bed.layout().root().join("kept");
         println!(
             "Logs of failed tests of the bed are kept in {}.",
-            kept.display()
+            kept_logs_dir.display()
         );
     }
     if count.ignored > 0 {
@@ -139,7 +149,8 @@ fn summary(bed: &Bed, outcomes: &[Outcome], took: Duration) -> ExitCode {
             count.ignored
         );
     }
-    println!("All of it took {}.", spoken(took));
+
+    println!("All of it took {}.", format_duration(duration));
     // The last line stands alone, so that whatever runs this can read it.
     println!("{} passed, {} failed", count.passed, count.failed);
     if count.failed == 0 {
@@ -149,8 +160,8 @@ fn summary(bed: &Bed, outcomes: &[Outcome], took: Duration) -> ExitCode {
     }
 }
 
-impl Count {
-    fn of_check(has_passed: bool) -> Self {
+impl TestCounts {
+    fn from_check(has_passed: bool) -> Self {
         Self {
             passed: u32::from(has_passed),
             failed: u32::from(!has_passed),
@@ -158,7 +169,7 @@ impl Count {
         }
     }
 
-    const fn and(self, other: Self) -> Self {
+    const fn plus(self, other: Self) -> Self {
         Self {
             passed: self.passed + other.passed,
             failed: self.failed + other.failed,
@@ -167,78 +178,82 @@ impl Count {
     }
 }
 
-impl Outcome {
-    /// A tier that broke counts as one more failure.
-    fn total(&self) -> Count {
-        let failed = u32::from(self.broken.is_some());
-        self.count.and(Count {
+impl TierOutcome {
+    /// The counts of the tier, with an error counted as one more failure.
+    fn total(&self) -> TestCounts {
+        let failed = u32::from(self.error.is_some());
+        self.counts.plus(TestCounts {
             failed,
-            ..Count::default()
+            ..TestCounts::default()
         })
     }
 }
 
-fn tier(tier: &'static str, work: impl FnOnce() -> Result<Count>) -> Outcome {
-    println!("\n── {tier}");
-    let began = Instant::now();
-    let (count, broken) = match work() {
+fn run_tier(tier_name: &'static str, work: impl FnOnce() -> Result<TestCounts>) -> TierOutcome {
+    println!("\n── {tier_name}");
+    let start = Instant::now();
+    let (counts, error) = match work() {
         Ok(count) => (count, None),
-        Err(cause) => (Count::default(), Some(format!("{cause:#}"))),
+        Err(cause) => (TestCounts::default(), Some(format!("{cause:#}"))),
     };
-    if let Some(why) = &broken {
+    if let Some(why) = &error {
         eprintln!("bed: {why}");
     }
-    let took = began.elapsed();
-    Outcome {
-        tier,
-        count,
-        broken,
-        took,
+
+    let duration = start.elapsed();
+    TierOutcome {
+        name: tier_name,
+        counts,
+        error,
+        duration,
     }
 }
 
-/// One check that passes or fails as a whole.
-fn check(args: &[&str]) -> Result<Count> {
-    let status = cargo(args).status().context("cargo cannot be started")?;
-    Ok(Count::of_check(status.success()))
+/// Runs a cargo command as one check that passes or fails as a whole.
+fn run_cargo_check(args: &[&str]) -> Result<TestCounts> {
+    let status = cargo_command(args)
+        .status()
+        .context("cargo cannot be started")?;
+    Ok(TestCounts::from_check(status.success()))
 }
 
-/// Runs shellcheck on every script but those that are older than this check.
-fn check_shell_scripts() -> Result<Count> {
-    host::install(&[("shellcheck", "shellcheck")], &Progress::new())?;
+/// Runs shellcheck on every script except those that predate this check.
+fn check_shell_scripts() -> Result<TestCounts> {
+    host::install_missing_programs(&[("shellcheck", "shellcheck")], &ProgressReporter::new())?;
     let unchecked: Vec<&str> = include_str!("../../unchecked-scripts.txt")
         .lines()
         .collect();
     let found = Command::new("find")
         .args(["src", "tests", "benches", "release", "-name", "*.sh"])
-        .current_dir(workspace())
+        .current_dir(workspace_root())
         .output()
         .context("find cannot be started")?;
     let found = String::from_utf8(found.stdout)?;
 
     let status = Command::new("shellcheck")
         .args(found.lines().filter(|script| !unchecked.contains(script)))
-        .current_dir(workspace())
+        .current_dir(workspace_root())
         .status()
         .context("shellcheck cannot be started")?;
-    Ok(Count::of_check(status.success()))
+    Ok(TestCounts::from_check(status.success()))
 }
 
-/// The test programs `names`, run on `bed`, which is left as it was found: up or down. It stays down if no test matches.
-/// A bed without controllers starts empty: there nothing that an interrupted run left is ever deleted.
-fn on_bed(
+/// Runs the test executables `names` on `bed`, and leaves the bed up or down as it was. It is not
+/// started if no test matches. An API-only bed starts empty, because it has no controllers to
+/// delete what an interrupted run left.
+fn run_tests_on_bed(
     bed: &Bed,
-    options: &Options,
+    options: &UpOptions,
     names: &[&str],
-    built: &Built,
-    args: &Args,
-) -> Result<Count> {
-    let plugin = built.program("kubectl-mariadb")?;
+    built: &BuildArtifacts,
+    args: &TestArgs,
+) -> Result<TestCounts> {
+    let plugin = built.binary_path("kubectl-mariadb")?;
     let mut tests = Vec::new();
     for name in names {
-        let mut test = Command::new(built.test(name)?);
+        let mut test = Command::new(built.test_path(name)?);
         test.env("BED", bed.layout().name())
-            .env(BINARY, plugin)
+            .env(BINARY_ENV_VAR, plugin)
             .args(&args.filter);
         if *name == "e2e" {
             test.arg("--clusters").arg(args.clusters.to_string());
@@ -248,28 +263,32 @@ fn on_bed(
                 test.arg("--within").arg(limit.to_string());
             }
         }
-        if args.filter.is_empty() || lists_any(&mut test)? {
+        if args.filter.is_empty() || has_matching_tests(&mut test)? {
             tests.push(test);
         }
     }
+
     if tests.is_empty() {
-        return Ok(Count::default());
+        return Ok(TestCounts::default());
     }
-    let was_up = !options.api_only && bed.status().anything();
+
+    let was_up = !options.api_only && bed.status().has_anything_up();
     if options.api_only {
         bed.down(true)?;
     }
     bed.up(options)?;
-    let counts: Result<Vec<Count>> = tests.iter_mut().map(counted).collect();
+    let counts: Result<Vec<TestCounts>> = tests.iter_mut().map(run_and_count).collect();
     if !was_up {
-        // The state of the whole bed holds the logs of failed tests.
+        // Only an API-only bed is purged: the state of a full bed holds the logs of failed tests.
         bed.down(options.api_only)?;
     }
-    Ok(counts?.into_iter().fold(Count::default(), Count::and))
+    Ok(counts?
+        .into_iter()
+        .fold(TestCounts::default(), TestCounts::plus))
 }
 
-/// Whether a test program has tests with these arguments.
-fn lists_any(test: &mut Command) -> Result<bool> {
+/// Whether the test executable lists any test for its arguments.
+fn has_matching_tests(test: &mut Command) -> Result<bool> {
     let mut list = Command::new(test.get_program());
     list.args(test.get_args()).arg("--list");
     for (name, value) in test.get_envs() {
@@ -282,20 +301,23 @@ fn lists_any(test: &mut Command) -> Result<bool> {
 }
 
 /// Runs tests, shows what they print, and adds up their results.
-fn counted(test: &mut Command) -> Result<Count> {
+fn run_and_count(test: &mut Command) -> Result<TestCounts> {
     let mut child = test
         .stdout(Stdio::piped())
         .spawn()
         .context("The tests cannot be started")?;
     let stdout = child.stdout.take().context("The tests have no output")?;
-    let mut sum = Count::default();
+
+    let mut sum = TestCounts::default();
     for line in BufReader::new(stdout).lines() {
         let line = line?;
-        sum = sum.and(result(&line).unwrap_or_default());
+        sum = sum.plus(parse_summary_line(&line).unwrap_or_default());
         println!("{line}");
     }
+
     let status = child.wait()?;
-    // They did not build, or ended before they could say how many failed.
+    // Without a failed test, a failure means that the tests did not build or exited before their
+    // summary.
     anyhow::ensure!(
         status.success() || sum.failed > 0,
         "The tests ended with {status}."
@@ -303,30 +325,30 @@ fn counted(test: &mut Command) -> Result<Count> {
     Ok(sum)
 }
 
-/// `test result: ok. 46 passed; 0 failed; …`
-fn result(line: &str) -> Option<Count> {
+/// Parses a summary line such as `test result: ok. 46 passed; 0 failed; …`.
+fn parse_summary_line(line: &str) -> Option<TestCounts> {
     let counts = line.strip_prefix("test result: ")?;
-    let before = |word: &str| {
+    let number_before = |word: &str| {
         let mut words = counts
             .split([' ', ';', '.'])
             .filter(|word| !word.is_empty());
-        let mut last = "";
+        let mut previous = "";
         words
             .find_map(|next| {
                 if next == word {
-                    Some(last)
+                    Some(previous)
                 } else {
-                    last = next;
+                    previous = next;
                     None
                 }
             })?
             .parse()
             .ok()
     };
-    Some(Count {
-        passed: before("passed")?,
-        failed: before("failed")?,
-        ignored: before("ignored")?,
+    Some(TestCounts {
+        passed: number_before("passed")?,
+        failed: number_before("failed")?,
+        ignored: number_before("ignored")?,
     })
 }
 
@@ -337,15 +359,15 @@ mod tests {
     #[test]
     fn results_are_read_from_what_the_harness_prints() {
         let line = "test result: FAILED. 46 passed; 2 failed; 3 ignored; 0 measured; 0 filtered out; finished in 0.23s";
-        let count = result(line).unwrap();
+        let count = parse_summary_line(line).unwrap();
         assert_eq!((count.passed, count.failed, count.ignored), (46, 2, 3));
-        assert!(result("test a ... ok").is_none());
-        assert!(result("test result: ").is_none());
+        assert!(parse_summary_line("test a ... ok").is_none());
+        assert!(parse_summary_line("test result: ").is_none());
     }
 
     #[test]
     fn a_broken_tier_is_a_failure() {
-        let outcome = tier("broken", || anyhow::bail!("no compiler"));
+        let outcome = run_tier("broken", || anyhow::bail!("no compiler"));
         assert_eq!(outcome.total().failed, 1);
         assert!(outcome.to_string().ends_with("no compiler"));
     }

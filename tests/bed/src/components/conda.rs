@@ -1,4 +1,5 @@
-//! Programs as conda-forge has built them, installed by `micromamba`. These depend on the C library only, so nothing else is kept.
+//! Programs from conda-forge, installed with `micromamba`. They depend only on the C library, so
+//! nothing else is kept.
 
 use std::fs;
 use std::path::Path;
@@ -8,21 +9,27 @@ use anyhow::{Context, Result};
 
 use super::tool;
 use crate::host::find_program;
-use crate::progress::Step;
+use crate::progress::ProgressStep;
 
 const MICROMAMBA: &str = "micromamba";
 
 /// Whether this machine can install packages of conda-forge.
-pub fn is_there() -> bool {
+pub fn is_available() -> bool {
     find_program(MICROMAMBA).is_some()
 }
 
-/// Puts `programs` of these packages (`NAME=VERSION`) into the folder `place`, and nothing else.
+/// Installs only the `programs` of these packages (`NAME=VERSION`) into `dir`.
 ///
 /// # Errors
-/// If conda-forge is out of reach, or has no such package for this processor.
-pub fn install(packages: &[String], programs: &[&str], place: &Path, step: &Step) -> Result<()> {
-    let (root, environment) = (place.join("root"), place.join("environment"));
+/// If conda-forge is unreachable, or has no such package for this architecture.
+pub fn install_programs(
+    packages: &[String],
+    programs: &[&str],
+    dir: &Path,
+    step: &ProgressStep,
+) -> Result<()> {
+    let root = dir.join("root");
+    let environment = dir.join("environment");
     let mut command = Command::new(MICROMAMBA);
     command
         .args([
@@ -35,14 +42,16 @@ pub fn install(packages: &[String], programs: &[&str], place: &Path, step: &Step
         ])
         .arg(&root);
     command.arg("--prefix").arg(&environment).args(packages);
-    // It keeps a list of its environments there.
+    // micromamba keeps a list of its environments in HOME.
     command.env("HOME", &root);
-    tool::run(&mut command, MICROMAMBA, |line| step.note(line))?;
+    tool::run(&mut command, MICROMAMBA, |line| step.set_detail(line))?;
+
     for program in programs {
         let from = environment.join("bin").join(program);
-        fs::rename(&from, place.join(program))
+        fs::rename(&from, dir.join(program))
             .with_context(|| format!("The packages have no program {program}"))?;
     }
+
     fs::remove_dir_all(environment)?;
     Ok(fs::remove_dir_all(root)?)
 }

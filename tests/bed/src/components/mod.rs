@@ -1,5 +1,6 @@
-//! Kubernetes as conda-forge has built it, where it has; else Kubernetes, and always CoreDNS, mariadb-operator and krew, built from
-//! the Go module proxy: one static program each.
+//! The programs that the bed runs. Kubernetes comes from conda-forge where possible. Otherwise it
+//! is built from the Go module proxy as one static binary, as CoreDNS, mariadb-operator and krew
+//! always are.
 
 mod conda;
 mod go;
@@ -13,21 +14,21 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::cache::{Cache, digest};
-use crate::progress::Progress;
-pub(crate) use go::architecture;
-use go::{Go, Main, Source};
+use crate::progress::ProgressReporter;
+pub(crate) use go::go_architecture;
+use go::{GoCompiler, GoSource, MainPackage};
 
 /// The Debian packages that this module's builds need.
-pub const PACKAGES: &[&str] = &["golang-go", "ca-certificates"];
+pub const BUILD_PACKAGES: &[&str] = &["golang-go", "ca-certificates"];
 
 /// The version of Kubernetes that the bed runs.
-pub const KUBERNETES: &str = "1.34.3";
+pub const KUBERNETES_VERSION: &str = "1.34.3";
 
 /// The version of mariadb-operator that is built.
-pub const OPERATOR: &str = "25.10.4";
+pub const OPERATOR_VERSION: &str = "25.10.4";
 
-/// The programs in the folder that [`kubernetes`] returns.
-pub const PROGRAMS: &[&str] = &[
+/// The programs in the folder that [`ensure_kubernetes`] returns.
+pub const KUBERNETES_PROGRAMS: &[&str] = &[
     "kube-apiserver",
     "kube-controller-manager",
     "kube-scheduler",
@@ -36,170 +37,173 @@ pub const PROGRAMS: &[&str] = &[
     "kubectl",
 ];
 
-const USUAL_FETCH: Duration = Duration::from_secs(10);
-const USUAL_KUBERNETES: Duration = Duration::from_secs(660);
-const USUAL_COREDNS: Duration = Duration::from_secs(140);
-const USUAL_KREW: Duration = Duration::from_secs(30);
-const USUAL_OPERATOR: Duration = Duration::from_secs(165);
+const USUAL_FETCH_DURATION: Duration = Duration::from_secs(10);
+const USUAL_KUBERNETES_BUILD_TIME: Duration = Duration::from_secs(660);
+const USUAL_COREDNS_BUILD_TIME: Duration = Duration::from_secs(140);
+const USUAL_KREW_BUILD_TIME: Duration = Duration::from_secs(30);
+const USUAL_OPERATOR_BUILD_TIME: Duration = Duration::from_secs(165);
 
-/// The packages of conda-forge that hold the [`PROGRAMS`].
+/// The conda-forge packages that hold the [`KUBERNETES_PROGRAMS`].
 const KUBERNETES_PACKAGES: [&str; 3] =
     ["kubernetes-server", "kubernetes-node", "kubernetes-client"];
 
-const KUBERNETES_SOURCE: Source = Source {
-    main: Main::Own(include_str!("../../go/kubernetes/main.go")),
-    module: include_str!("../../go/kubernetes/go.mod"),
-    sums: include_str!("../../go/kubernetes/go.sum"),
+const KUBERNETES_SOURCE: GoSource = GoSource {
+    main: MainPackage::Inline(include_str!("../../go/kubernetes/main.go")),
+    go_mod: include_str!("../../go/kubernetes/go.mod"),
+    go_sum: include_str!("../../go/kubernetes/go.sum"),
 };
 
-const COREDNS_SOURCE: Source = Source {
-    main: Main::Own(include_str!("../../go/coredns/main.go")),
-    module: include_str!("../../go/coredns/go.mod"),
-    sums: include_str!("../../go/coredns/go.sum"),
+const COREDNS_SOURCE: GoSource = GoSource {
+    main: MainPackage::Inline(include_str!("../../go/coredns/main.go")),
+    go_mod: include_str!("../../go/coredns/go.mod"),
+    go_sum: include_str!("../../go/coredns/go.sum"),
 };
 
-const OPERATOR_SOURCE: Source = Source {
-    main: Main::Package("github.com/mariadb-operator/mariadb-operator/v25/cmd/controller"),
-    module: include_str!("../../go/operator/go.mod"),
-    sums: include_str!("../../go/operator/go.sum"),
+const OPERATOR_SOURCE: GoSource = GoSource {
+    main: MainPackage::Imported("github.com/mariadb-operator/mariadb-operator/v25/cmd/controller"),
+    go_mod: include_str!("../../go/operator/go.mod"),
+    go_sum: include_str!("../../go/operator/go.sum"),
 };
 
-const KREW_SOURCE: Source = Source {
-    main: Main::Package("sigs.k8s.io/krew/cmd/krew"),
-    module: include_str!("../../go/krew/go.mod"),
-    sums: include_str!("../../go/krew/go.sum"),
+const KREW_SOURCE: GoSource = GoSource {
+    main: MainPackage::Imported("sigs.k8s.io/krew/cmd/krew"),
+    go_mod: include_str!("../../go/krew/go.mod"),
+    go_sum: include_str!("../../go/krew/go.sum"),
 };
 
 const OPERATOR_MODULE: &str = "github.com/mariadb-operator/mariadb-operator/v25";
 
-/// What the operator's own build generates for those who install it; the chart has the same in templates.
+/// The manifests that the operator's own build generates for installation. Its Helm chart has the
+/// same content as templates.
 const OPERATOR_MANIFESTS: [&str; 3] = [
     "deploy/crds/crds.yaml",
     "config/rbac/role.yaml",
     "config/webhook/manifests.yaml",
 ];
 
-/// A folder with the [`PROGRAMS`].
+/// Returns a folder with the [`KUBERNETES_PROGRAMS`], fetching or building them if they are not
+/// cached.
 ///
 /// # Errors
 /// If they can neither be fetched nor built (no disk space, no network, no usable Go).
-pub fn kubernetes(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    cache.get("kubernetes", &digest([KUBERNETES, KUBERNETES_SOURCE.module, KUBERNETES_SOURCE.sums]), |place| {
-        if !conda::is_there() {
-            progress.say("Kubernetes is built. With `micromamba` on PATH, it would be fetched within seconds.");
-            return build_kubernetes(cache, progress, place);
+pub fn ensure_kubernetes(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    cache.get_or_build("kubernetes", &digest([KUBERNETES_VERSION, KUBERNETES_SOURCE.go_mod, KUBERNETES_SOURCE.go_sum]), |dir| {
+        if !conda::is_available() {
+            progress.print_line("Kubernetes is built. With `micromamba` on PATH, it would be fetched within seconds.");
+            return build_kubernetes(cache, progress, dir);
         }
-        let doing = format!("fetching Kubernetes {KUBERNETES}");
-        let packages = KUBERNETES_PACKAGES.map(|package| format!("{package}={KUBERNETES}"));
-        let fetched = progress.during(doing, Some(USUAL_FETCH), |step| conda::install(&packages, PROGRAMS, place, step));
+
+        let activity = format!("fetching Kubernetes {KUBERNETES_VERSION}");
+        let packages = KUBERNETES_PACKAGES.map(|package| format!("{package}={KUBERNETES_VERSION}"));
+        let fetched = progress.run_step(activity, Some(USUAL_FETCH_DURATION), |step| conda::install_programs(&packages, KUBERNETES_PROGRAMS, dir, step));
         fetched.or_else(|cause| {
-            progress.say(&format!("Kubernetes cannot be fetched, so it is built, which takes much longer. {cause:#}"));
-            fs::remove_dir_all(place)?;
-            fs::create_dir(place)?;
-            build_kubernetes(cache, progress, place)
+            progress.print_line(&format!("Kubernetes cannot be fetched, so it is built, which takes much longer. {cause:#}"));
+            fs::remove_dir_all(dir)?;
+            fs::create_dir(dir)?;
+            build_kubernetes(cache, progress, dir)
         })
     })
 }
 
-/// Puts the [`PROGRAMS`] into the folder `place`, each a link to the one static program `kubernetes`.
-fn build_kubernetes(cache: &Cache, progress: &Progress, place: &Path) -> Result<()> {
-    let go = Go::find(cache, progress)?;
-    let doing = format!("building Kubernetes {KUBERNETES}");
-    progress.during(doing, Some(USUAL_KUBERNETES), |step| {
+/// Builds the [`KUBERNETES_PROGRAMS`] in `dir`, each as a link to the single static binary
+/// `kubernetes`.
+fn build_kubernetes(cache: &Cache, progress: &ProgressReporter, dir: &Path) -> Result<()> {
+    let go = GoCompiler::find(cache, progress)?;
+    let activity = format!("building Kubernetes {KUBERNETES_VERSION}");
+    progress.run_step(activity, Some(USUAL_KUBERNETES_BUILD_TIME), |step| {
         go.build(
             &KUBERNETES_SOURCE,
-            &kubernetes_linker(),
+            &kubernetes_ldflags(),
             "kubernetes",
-            place,
+            dir,
             step,
         )
     })?;
-    Ok(PROGRAMS
+    Ok(KUBERNETES_PROGRAMS
         .iter()
-        .try_for_each(|program| symlink("kubernetes", place.join(program)))?)
+        .try_for_each(|program| symlink("kubernetes", dir.join(program)))?)
 }
 
-/// The static program `coredns`.
+/// Returns the path of a static `coredns`, building it if it is not cached.
 ///
 /// # Errors
 /// If there is no usable Go, or the build fails (no disk space, no module proxy).
-pub fn coredns(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let go = Go::find(cache, progress)?;
-    let linker = "-s -w";
-    let digest = go.digest(&COREDNS_SOURCE, linker);
-    let place = cache.get("coredns", &digest, |place| {
-        progress.during("building CoreDNS", Some(USUAL_COREDNS), |step| {
-            go.build(&COREDNS_SOURCE, linker, "coredns", place, step)
+pub fn ensure_coredns(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    let go = GoCompiler::find(cache, progress)?;
+    let ldflags = "-s -w";
+    let digest = go.build_digest(&COREDNS_SOURCE, ldflags);
+    let dir = cache.get_or_build("coredns", &digest, |dir| {
+        progress.run_step("building CoreDNS", Some(USUAL_COREDNS_BUILD_TIME), |step| {
+            go.build(&COREDNS_SOURCE, ldflags, "coredns", dir, step)
         })
     })?;
-    Ok(place.join("coredns"))
+    Ok(dir.join("coredns"))
 }
 
-/// The object store MinIO, in whichever version conda-forge has.
+/// Returns the path of the MinIO object store, in whichever version conda-forge has, fetching it if
+/// it is not cached.
 ///
 /// # Errors
 /// If there is no `micromamba`, or conda-forge is out of reach.
-pub fn minio(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
+pub fn ensure_minio(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
     let packages = ["minio-server".to_owned()];
-    let fetch = |place: &Path| {
-        progress.during("fetching MinIO", Some(USUAL_FETCH), |step| {
-            conda::install(&packages, &["minio"], place, step)
+    let fetch = |dir: &Path| {
+        progress.run_step("fetching MinIO", Some(USUAL_FETCH_DURATION), |step| {
+            conda::install_programs(&packages, &["minio"], dir, step)
         })
     };
-    Ok(cache.get("minio", &digest(&packages), fetch)?.join("minio"))
+    Ok(cache
+        .get_or_build("minio", &digest(&packages), fetch)?
+        .join("minio"))
 }
 
-/// The static program `krew`.
+/// Returns the path of a static `krew`, building it if it is not cached.
 ///
 /// # Errors
-/// As [`coredns`].
-pub fn krew(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let go = Go::find(cache, progress)?;
-    let linker = "-s -w";
-    let digest = go.digest(&KREW_SOURCE, linker);
-    let place = cache.get("krew", &digest, |place| {
-        progress.during("building krew", Some(USUAL_KREW), |step| {
-            go.build(&KREW_SOURCE, linker, "krew", place, step)
+/// If there is no usable Go, or the build fails.
+pub fn ensure_krew(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    let go = GoCompiler::find(cache, progress)?;
+    let ldflags = "-s -w";
+    let digest = go.build_digest(&KREW_SOURCE, ldflags);
+    let dir = cache.get_or_build("krew", &digest, |dir| {
+        progress.run_step("building krew", Some(USUAL_KREW_BUILD_TIME), |step| {
+            go.build(&KREW_SOURCE, ldflags, "krew", dir, step)
         })
     })?;
-    Ok(place.join("krew"))
+    Ok(dir.join("krew"))
 }
 
-/// A folder with the static program `mariadb-operator` and the manifests of its module: `crds.yaml`, `role.yaml` (what it
-/// may do) and `manifests.yaml` (its webhook).
+/// Returns a folder with a static `mariadb-operator` and the manifests of its module: `crds.yaml`,
+/// `role.yaml` (its permissions) and `manifests.yaml` (its webhook).
 ///
 /// # Errors
-/// As [`coredns`].
-pub fn operator(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let go = Go::find(cache, progress)?;
-    let linker = "-s -w";
-    let digest = go.digest(&OPERATOR_SOURCE, linker);
-    cache.get("mariadb-operator", &digest, |place| {
-        let doing = format!("building mariadb-operator {OPERATOR}");
-        progress.during(doing, Some(USUAL_OPERATOR), |step| {
-            go.build(&OPERATOR_SOURCE, linker, "mariadb-operator", place, step)?;
-            go.copy(
-                &OPERATOR_SOURCE,
-                OPERATOR_MODULE,
-                &OPERATOR_MANIFESTS,
-                place,
-            )
+/// If there is no usable Go, or the build fails.
+pub fn ensure_operator(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    let go = GoCompiler::find(cache, progress)?;
+    let ldflags = "-s -w";
+    let digest = go.build_digest(&OPERATOR_SOURCE, ldflags);
+    cache.get_or_build("mariadb-operator", &digest, |dir| {
+        let activity = format!("building mariadb-operator {OPERATOR_VERSION}");
+        progress.run_step(activity, Some(USUAL_OPERATOR_BUILD_TIME), |step| {
+            go.build(&OPERATOR_SOURCE, ldflags, "mariadb-operator", dir, step)?;
+            go.copy_module_files(&OPERATOR_SOURCE, OPERATOR_MODULE, &OPERATOR_MANIFESTS, dir)
         })
     })
 }
 
-/// The components ask each other for their version and refuse too great a distance; without these
-/// flags every one of them is v0.0.0.
-fn kubernetes_linker() -> String {
-    let mut parts = KUBERNETES.split('.');
-    let mut part = || parts.next().unwrap_or_default();
-    let set = |name: &str, value: &str| format!(" -X k8s.io/component-base/version.{name}={value}");
+/// Linker flags that set the Kubernetes version. The components refuse too large a version skew,
+/// and without these flags each reports v0.0.0.
+fn kubernetes_ldflags() -> String {
+    let mut parts = KUBERNETES_VERSION.split('.');
+    let mut next_part = || parts.next().unwrap_or_default();
+    let version_flag =
+        |name: &str, value: &str| format!(" -X k8s.io/component-base/version.{name}={value}");
     ["-s -w".to_owned()]
         .into_iter()
         .chain([
-            set("gitVersion", &format!("v{KUBERNETES}")),
-            set("gitMajor", part()),
-            set("gitMinor", part()),
+            version_flag("gitVersion", &format!("v{KUBERNETES_VERSION}")),
+            version_flag("gitMajor", next_part()),
+            version_flag("gitMinor", next_part()),
         ])
         .collect()
 }
@@ -210,21 +214,21 @@ mod tests {
 
     #[test]
     fn the_sources_name_the_version_that_is_promised() {
-        let module = KUBERNETES_SOURCE.module;
-        assert!(module.contains(&format!("k8s.io/kubernetes v{KUBERNETES}\n")));
-        let Main::Own(main) = KUBERNETES_SOURCE.main else {
+        let module = KUBERNETES_SOURCE.go_mod;
+        assert!(module.contains(&format!("k8s.io/kubernetes v{KUBERNETES_VERSION}\n")));
+        let MainPackage::Inline(main) = KUBERNETES_SOURCE.main else {
             panic!("it is ours")
         };
-        for program in PROGRAMS {
+        for program in KUBERNETES_PROGRAMS {
             assert!(main.contains(&format!("\"{program}\":")));
         }
         assert!(
             OPERATOR_SOURCE
-                .module
-                .contains(&format!("{OPERATOR_MODULE} v{OPERATOR} "))
+                .go_mod
+                .contains(&format!("{OPERATOR_MODULE} v{OPERATOR_VERSION} "))
         );
         assert_eq!(
-            kubernetes_linker(),
+            kubernetes_ldflags(),
             "-s -w -X k8s.io/component-base/version.gitVersion=v1.34.3 \
              -X k8s.io/component-base/version.gitMajor=1 \
              -X k8s.io/component-base/version.gitMinor=34"

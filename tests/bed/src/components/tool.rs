@@ -1,4 +1,5 @@
-//! Programs of this machine, run until they exit: their output is shown while they run, and quoted when they fail.
+//! Runs programs of this machine to completion. Their output is shown while they run, and quoted
+//! when they fail.
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -8,14 +9,18 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, anyhow, bail};
 
 /// How many of the last lines of a failed program are quoted.
-const QUOTED: usize = 12;
+const QUOTED_LINE_COUNT: usize = 12;
 
-/// Runs `command` and returns what it printed; each line of its stderr goes to `heard` at once.
+/// Runs `command` and returns its stdout; each line of its stderr goes to `on_stderr_line` at once.
 ///
 /// # Errors
-/// If the program is missing (`package` is what brings it on Debian) or ends unsuccessfully; its
-/// last lines are quoted then.
-pub fn run(command: &mut Command, package: &str, mut heard: impl FnMut(&str)) -> Result<String> {
+/// If the program is missing (`package` is the Debian package that provides it), or if it fails, in
+/// which case its last lines are quoted.
+pub fn run(
+    command: &mut Command,
+    package: &str,
+    mut on_stderr_line: impl FnMut(&str),
+) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let mut child = command
         .stdin(Stdio::null())
@@ -28,6 +33,7 @@ pub fn run(command: &mut Command, package: &str, mut heard: impl FnMut(&str)) ->
             ),
             _ => anyhow!(cause).context(format!("The program {name} cannot be started.")),
         })?;
+
     let stdout = child.stdout.take().context("stdout was just piped")?;
     let stderr = child.stderr.take().context("stderr was just piped")?;
     let reader = std::thread::spawn(move || {
@@ -36,15 +42,17 @@ pub fn run(command: &mut Command, package: &str, mut heard: impl FnMut(&str)) ->
             .read_to_end(&mut printed)
             .map(|_| printed)
     });
-    let mut last = VecDeque::with_capacity(QUOTED + 1);
+
+    let mut last_lines = VecDeque::with_capacity(QUOTED_LINE_COUNT + 1);
     for line in BufReader::new(stderr).split(b'\n') {
         let line = String::from_utf8_lossy(&line?).trim_end().to_owned();
-        heard(&line);
-        last.push_back(line);
-        if last.len() > QUOTED {
-            last.pop_front();
+        on_stderr_line(&line);
+        last_lines.push_back(line);
+        if last_lines.len() > QUOTED_LINE_COUNT {
+            last_lines.pop_front();
         }
     }
+
     let status = child.wait()?;
     let printed = reader
         .join()
@@ -52,22 +60,23 @@ pub fn run(command: &mut Command, package: &str, mut heard: impl FnMut(&str)) ->
     if status.success() {
         return Ok(String::from_utf8_lossy(&printed).into_owned());
     }
-    if last.is_empty() {
-        last.extend(tail(&String::from_utf8_lossy(&printed)));
+
+    if last_lines.is_empty() {
+        last_lines.extend(last_lines_of(&String::from_utf8_lossy(&printed)));
     }
-    let what = spoken(command);
-    let said = last.make_contiguous().join("\n");
-    bail!("`{what}` failed ({status}); its last lines:\n{said}");
+    let command_line = short_command_line(command);
+    let quoted = last_lines.make_contiguous().join("\n");
+    bail!("`{command_line}` failed ({status}); its last lines:\n{quoted}");
 }
 
-fn tail(text: &str) -> Vec<String> {
+fn last_lines_of(text: &str) -> Vec<String> {
     let lines: Vec<_> = text.lines().collect();
-    let from = lines.len().saturating_sub(QUOTED);
+    let from = lines.len().saturating_sub(QUOTED_LINE_COUNT);
     lines[from..].iter().map(|&line| line.to_owned()).collect()
 }
 
 /// The command as it would be typed, truncated after a few words.
-fn spoken(command: &Command) -> String {
+fn short_command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let mut text: Vec<_> = words.take(6).map(OsStr::to_string_lossy).collect();
     if command.get_args().len() > 5 {
@@ -82,16 +91,16 @@ mod tests {
 
     #[test]
     fn returns_stdout_and_passes_stderr_on() {
-        let mut said = Vec::new();
+        let mut stderr_lines = Vec::new();
         let printed = run(
             Command::new("sh").args(["-c", "echo out; echo one >&2; echo two >&2"]),
             "dash",
             |line| {
-                said.push(line.to_owned());
+                stderr_lines.push(line.to_owned());
             },
         );
         assert_eq!(printed.unwrap(), "out\n");
-        assert_eq!(said, ["one", "two"]);
+        assert_eq!(stderr_lines, ["one", "two"]);
     }
 
     #[test]

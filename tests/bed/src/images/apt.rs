@@ -7,30 +7,30 @@ use anyhow::{Context, Result};
 
 use crate::components::tool;
 
-/// Where Debian is fetched from: never a host of our choice, always the one this machine is set up for.
+/// The Debian mirrors to fetch from: always those that this machine is configured for.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Sources {
-    main: String,
-    security: Option<String>,
+pub struct AptSources {
+    main_mirror: String,
+    security_mirror: Option<String>,
     /// apt options ("Name=value" without quotes): proxies, certificates, checks of dates.
     options: Vec<String>,
 }
 
-impl Sources {
-    /// Asks apt.
+impl AptSources {
+    /// Reads the mirrors and options from this machine's apt.
     ///
     /// # Errors
     /// If apt knows no Debian archive.
-    pub fn of_this_machine() -> Result<Self> {
-        let found = match Self::ask()? {
-            // The mirrors are known by the lists they gave, and a fresh machine may have none.
+    pub fn from_host() -> Result<Self> {
+        let found = match Self::query_apt()? {
+            // apt knows the mirrors from their package lists, and a fresh machine may have none.
             None => {
                 tool::run(
                     Command::new("apt-get").args(["update", "--quiet"]),
                     "apt",
                     |_| {},
                 )?;
-                Self::ask()?
+                Self::query_apt()?
             }
             some => some,
         };
@@ -40,7 +40,7 @@ impl Sources {
         )
     }
 
-    fn ask() -> Result<Option<Self>> {
+    fn query_apt() -> Result<Option<Self>> {
         let format = "$(CREATED_BY)|$(ORIGIN)|$(LABEL)|$(REPO_URI)";
         let targets = tool::run(
             Command::new("apt-get").args(["indextargets", "--format", format]),
@@ -52,11 +52,11 @@ impl Sources {
             "apt",
             |_| {},
         )?;
-        Ok(Self::read(&targets, &options))
+        Ok(Self::parse(&targets, &options))
     }
 
-    fn read(targets: &str, options: &str) -> Option<Self> {
-        let of = |label: &str| {
+    fn parse(targets: &str, options: &str) -> Option<Self> {
+        let mirror_with_label = |label: &str| {
             let mut targets = targets
                 .lines()
                 .filter_map(|line| line.strip_prefix("Packages|Debian|"));
@@ -69,33 +69,35 @@ impl Sources {
                 )
             })
         };
+
         Some(Self {
-            main: of("Debian")?,
-            security: of("Debian-Security"),
-            options: options.lines().filter_map(option).collect(),
+            main_mirror: mirror_with_label("Debian")?,
+            security_mirror: mirror_with_label("Debian-Security"),
+            options: options.lines().filter_map(parse_acquire_option).collect(),
         })
     }
 
     /// The `sources.list` of another Debian release on the same mirror.
-    pub fn list(&self, suite: &str) -> String {
-        let main = &self.main;
+    pub fn sources_list(&self, suite: &str) -> String {
+        let main = &self.main_mirror;
         let mut list = format!("deb {main} {suite} main\ndeb {main} {suite}-updates main\n");
-        if let Some(security) = &self.security {
+        if let Some(security) = &self.security_mirror {
             list += &format!("deb {security} {suite}-security main\n");
         }
         list
     }
 
-    /// What apt must be told to reach these sources as this machine's own apt does: `Name "value"`.
+    /// The options (`Name "value"`) that apt needs to reach these sources as this machine's own apt
+    /// does.
     pub fn options(&self) -> &[String] {
         &self.options
     }
 }
 
-/// A line of `apt-config dump` (`Acquire::http::Proxy "http://proxy:3128";`) if it says how to reach
-/// an archive or what to believe of it.
-fn option(line: &str) -> Option<String> {
-    const CARRIED: [&str; 5] = [
+/// Returns a line of `apt-config dump` (`Acquire::http::Proxy "http://proxy:3128";`) if it
+/// configures how to reach or trust an archive.
+fn parse_acquire_option(line: &str) -> Option<String> {
+    const COPIED_OPTION_PREFIXES: [&str; 5] = [
         "Acquire::http::",
         "Acquire::https::",
         "Acquire::Check-Valid-Until ",
@@ -103,15 +105,19 @@ fn option(line: &str) -> Option<String> {
         "Acquire::Retries ",
     ];
     let line = line.trim_end_matches(';');
-    let empty = line.ends_with("\"\"");
-    (!empty && CARRIED.iter().any(|name| line.starts_with(name))).then(|| line.to_owned())
+    let is_empty = line.ends_with("\"\"");
+    (!is_empty
+        && COPIED_OPTION_PREFIXES
+            .iter()
+            .any(|name| line.starts_with(name)))
+    .then(|| line.to_owned())
 }
 
 /// A package's version as Debian has it, "1:10.11.18-0+deb12u1".
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Version(pub String);
+pub struct DebianVersion(pub String);
 
-impl Version {
+impl DebianVersion {
     /// The program's own version, "10.11.18".
     pub fn upstream(&self) -> &str {
         let upstream = self
@@ -121,7 +127,7 @@ impl Version {
         upstream.split(['-', '+', '~']).next().unwrap_or(upstream)
     }
 
-    /// "10.11".
+    /// The release series, such as "10.11".
     pub fn series(&self) -> &str {
         let upstream = self.upstream();
         upstream
@@ -129,23 +135,24 @@ impl Version {
             .map_or(upstream, |(series, _)| series)
     }
 
-    fn numbers(&self) -> Vec<u32> {
+    fn numeric_parts(&self) -> Vec<u32> {
         self.upstream()
             .split('.')
             .map_while(|part| part.parse().ok())
             .collect()
     }
 
-    fn newest_first(&self, other: &Self) -> Ordering {
-        other.numbers().cmp(&self.numbers())
+    fn cmp_newest_first(&self, other: &Self) -> Ordering {
+        other.numeric_parts().cmp(&self.numeric_parts())
     }
 }
 
-/// The different versions that `apt-cache madison` lists, newest first, one for each upstream version.
-pub fn versions(madison: &str) -> Vec<Version> {
-    let version = |line: &str| Some(Version(line.split('|').nth(1)?.trim().to_owned()));
+/// The different versions that `apt-cache madison` lists, newest first, one for each upstream
+/// version.
+pub fn parse_madison_versions(madison: &str) -> Vec<DebianVersion> {
+    let version = |line: &str| Some(DebianVersion(line.split('|').nth(1)?.trim().to_owned()));
     let mut versions: Vec<_> = madison.lines().filter_map(version).collect();
-    versions.sort_by(Version::newest_first);
+    versions.sort_by(DebianVersion::cmp_newest_first);
     versions.dedup_by(|a, b| a.upstream() == b.upstream());
     versions
 }
@@ -154,7 +161,7 @@ pub fn versions(madison: &str) -> Vec<Version> {
 mod tests {
     use super::*;
 
-    const TARGETS: &str = "\
+    const SAMPLE_INDEX_TARGETS: &str = "\
 Translations|Debian|Debian|http://mirror.example/debian/
 Packages|Elsewhere|Debian|http://elsewhere.example/
 Packages|Debian|Debian Backports|http://mirror.example/backports/
@@ -163,7 +170,7 @@ Packages|Debian|Debian|http://mirror.example/debian/
 Packages|Debian|Debian-Security|http://mirror.example/debian-security/
 ";
 
-    const OPTIONS: &str = r#"Acquire "";
+    const SAMPLE_APT_CONFIG: &str = r#"Acquire "";
 Acquire::cdrom "";
 Acquire::Languages:: "none";
 Acquire::http "";
@@ -175,9 +182,9 @@ Acquire::Check-Valid-Until "false";
 
     #[test]
     fn takes_the_mirrors_of_this_machine() {
-        let sources = Sources::read(TARGETS, OPTIONS).unwrap();
+        let sources = AptSources::parse(SAMPLE_INDEX_TARGETS, SAMPLE_APT_CONFIG).unwrap();
         assert_eq!(
-            sources.list("trixie"),
+            sources.sources_list("trixie"),
             "deb http://mirror.example/debian trixie main\n\
              deb http://mirror.example/debian trixie-updates main\n\
              deb http://mirror.example/debian-security trixie-security main\n"
@@ -193,14 +200,14 @@ Acquire::Check-Valid-Until "false";
     }
 
     #[test]
-    fn a_mirror_without_security_will_do_but_no_debian_will_not() {
-        let sources = Sources::read("Packages|Debian|Debian|http://m.example/\n", "").unwrap();
-        assert_eq!(sources.list("bookworm").lines().count(), 2);
+    fn the_security_mirror_is_optional_but_debian_is_required() {
+        let sources = AptSources::parse("Packages|Debian|Debian|http://m.example/\n", "").unwrap();
+        assert_eq!(sources.sources_list("bookworm").lines().count(), 2);
         assert_eq!(
-            Sources::read("Packages|Ubuntu|Ubuntu|http://u.example/\n", ""),
+            AptSources::parse("Packages|Ubuntu|Ubuntu|http://u.example/\n", ""),
             None
         );
-        assert_eq!(Sources::read("", ""), None);
+        assert_eq!(AptSources::parse("", ""), None);
     }
 
     #[test]
@@ -210,18 +217,21 @@ mariadb-server | 1:10.11.9-0+deb12u1 | http://mirror.example/debian bookworm/mai
 mariadb-server | 1:10.11.19-0+deb12u1 | http://mirror.example/debian-security bookworm-security/main amd64 Packages
 mariadb-server | 1:10.11.19-0+deb12u1 | http://mirror.example/debian bookworm-updates/main amd64 Packages
 ";
-        let found = versions(madison);
-        let upstream: Vec<_> = found.iter().map(Version::upstream).collect();
+        let found = parse_madison_versions(madison);
+        let upstream: Vec<_> = found.iter().map(DebianVersion::upstream).collect();
         assert_eq!(upstream, ["10.11.19", "10.11.9"]);
         assert_eq!(found[0].0, "1:10.11.19-0+deb12u1");
         assert_eq!(found[0].series(), "10.11");
-        assert!(versions("N: Unable to locate package mariadb-server\n").is_empty());
+        assert!(parse_madison_versions("N: Unable to locate package mariadb-server\n").is_empty());
     }
 
     #[test]
     fn reads_versions_of_every_shape() {
-        assert_eq!(Version("1:11.8.6-0+deb13u1".into()).upstream(), "11.8.6");
-        assert_eq!(Version("11.8.9~rc1-1".into()).upstream(), "11.8.9");
-        assert_eq!(Version("11.8.6".into()).series(), "11.8");
+        assert_eq!(
+            DebianVersion("1:11.8.6-0+deb13u1".into()).upstream(),
+            "11.8.6"
+        );
+        assert_eq!(DebianVersion("11.8.9~rc1-1".into()).upstream(), "11.8.9");
+        assert_eq!(DebianVersion("11.8.6".into()).series(), "11.8");
     }
 }

@@ -1,4 +1,5 @@
-//! Docker archives: `manifest.json`, a configuration per image, and the layers, which images may share.
+//! Docker archives: `manifest.json`, a configuration per image, and the layers, which images may
+//! share.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -10,28 +11,28 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType};
 
-use super::layer::{Layer, header, hex};
-use crate::components::architecture;
+use super::layer::{Layer, reproducible_header, to_hex};
+use crate::components::go_architecture;
 
-/// Images have no time of their own, so that equal content makes equal images.
-const CREATED: &str = "1970-01-01T00:00:00Z";
+/// A fixed creation time, so that equal content makes equal images.
+const CREATION_TIME: &str = "1970-01-01T00:00:00Z";
 
 /// An image: its layers, bottom to top, and how a container of it starts.
 #[derive(Debug, Default)]
 pub struct Image {
-    /// `registry/name:tag`, each.
+    /// The image's names, each as `registry/name:tag`.
     pub names: Vec<String>,
     pub layers: Vec<Layer>,
     pub entrypoint: Vec<String>,
     pub command: Vec<String>,
-    /// `NAME=value`, each; without PATH the usual one is set.
+    /// Environment variables as `NAME=value`. If PATH is missing, the usual one is set.
     pub environment: Vec<String>,
-    /// Numeric; root if `None`.
+    /// The numeric user ID; root if `None`.
     pub user: Option<u32>,
 }
 
 impl Image {
-    fn configuration(&self) -> Result<Value> {
+    fn config_json(&self) -> Result<Value> {
         let mut environment = self.environment.clone();
         if !environment
             .iter()
@@ -42,6 +43,7 @@ impl Image {
                 "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".into(),
             );
         }
+
         let digests: Vec<_> = self
             .layers
             .iter()
@@ -49,12 +51,13 @@ impl Image {
             .collect();
         let history: Vec<_> = digests
             .iter()
-            .map(|_| json!({"created": CREATED, "created_by": "bed"}))
+            .map(|_| json!({"created": CREATION_TIME, "created_by": "bed"}))
             .collect();
+
         Ok(json!({
-            "architecture": architecture()?,
+            "architecture": go_architecture()?,
             "os": "linux",
-            "created": CREATED,
+            "created": CREATION_TIME,
             "config": {
                 "Entrypoint": self.entrypoint,
                 "Cmd": self.command,
@@ -68,22 +71,24 @@ impl Image {
 }
 
 /// Writes one archive with all `images`; a layer that several of them share is in it once.
-pub fn write(images: &[Image], archive: &Path) -> Result<()> {
+pub fn write_archive(images: &[Image], archive: &Path) -> Result<()> {
     let file = File::create(archive)
         .with_context(|| format!("{} cannot be written.", archive.display()))?;
     let mut tar = Builder::new(BufWriter::with_capacity(1 << 20, file));
     let mut manifest = Vec::new();
     let mut written = BTreeSet::new();
+
     for image in images {
-        let configuration = image.configuration()?.to_string();
-        let name = format!("{}.json", hex(&Sha256::digest(&configuration)));
-        add(&mut tar, &name, configuration.as_bytes())?;
-        let place = |layer: &Layer| format!("{}/layer.tar", layer.digest);
+        let configuration = image.config_json()?.to_string();
+        let name = format!("{}.json", to_hex(&Sha256::digest(&configuration)));
+        append_file(&mut tar, &name, configuration.as_bytes())?;
+        let layer_path = |layer: &Layer| format!("{}/layer.tar", layer.digest);
         manifest.push(json!({
             "Config": name,
             "RepoTags": image.names,
-            "Layers": image.layers.iter().map(place).collect::<Vec<_>>(),
+            "Layers": image.layers.iter().map(layer_path).collect::<Vec<_>>(),
         }));
+
         for layer in image
             .layers
             .iter()
@@ -92,15 +97,16 @@ pub fn write(images: &[Image], archive: &Path) -> Result<()> {
             let content = File::open(&layer.path)
                 .with_context(|| format!("The layer {} cannot be read.", layer.path.display()))?;
             let size = usize::try_from(content.metadata()?.len())?;
-            let mut header = header(EntryType::Regular, 0o644, size);
+            let mut header = reproducible_header(EntryType::Regular, 0o644, size);
             tar.append_data(
                 &mut header,
-                place(layer),
+                layer_path(layer),
                 BufReader::with_capacity(1 << 20, content),
             )?;
         }
     }
-    add(
+
+    append_file(
         &mut tar,
         "manifest.json",
         Value::from(manifest).to_string().as_bytes(),
@@ -108,8 +114,8 @@ pub fn write(images: &[Image], archive: &Path) -> Result<()> {
     Ok(tar.into_inner()?.flush()?)
 }
 
-fn add(tar: &mut Builder<impl Write>, name: &str, content: &[u8]) -> Result<()> {
-    let mut header = header(EntryType::Regular, 0o644, content.len());
+fn append_file(tar: &mut Builder<impl Write>, name: &str, content: &[u8]) -> Result<()> {
+    let mut header = reproducible_header(EntryType::Regular, 0o644, content.len());
     Ok(tar.append_data(&mut header, name, content)?)
 }
 
@@ -121,7 +127,7 @@ mod tests {
     use super::super::layer::LayerWriter;
     use super::*;
 
-    fn contents(archive: &Path) -> BTreeMap<String, Vec<u8>> {
+    fn read_archive(archive: &Path) -> BTreeMap<String, Vec<u8>> {
         let mut files = BTreeMap::new();
         for entry in tar::Archive::new(File::open(archive).unwrap())
             .entries()
@@ -140,14 +146,16 @@ mod tests {
     }
 
     #[test]
-    fn digests_name_what_they_are_of_and_shared_layers_are_written_once() {
+    fn digests_match_their_content_and_shared_layers_are_written_once() {
         let dir = tempfile::tempdir().unwrap();
         let layer = |name: &str| {
             let mut writer = LayerWriter::create(dir.path().join(name)).unwrap();
-            writer.file(name, 0o755, name.as_bytes()).unwrap();
+            writer.add_file(name, 0o755, name.as_bytes()).unwrap();
             writer.finish().unwrap()
         };
-        let (base, one, two) = (layer("base"), layer("one"), layer("two"));
+        let base = layer("base");
+        let one = layer("one");
+        let two = layer("two");
         let image = |tag: &str, top: &Layer| Image {
             names: vec![format!("bed.local/x:{tag}"), format!("bed.local/x:{tag}.0")],
             layers: vec![base.clone(), top.clone()],
@@ -157,9 +165,9 @@ mod tests {
             ..Image::default()
         };
         let archive = dir.path().join("x.tar");
-        write(&[image("1", &one), image("2", &two)], &archive).unwrap();
+        write_archive(&[image("1", &one), image("2", &two)], &archive).unwrap();
 
-        let files = contents(&archive);
+        let files = read_archive(&archive);
         let manifest: Value = serde_json::from_slice(&files["manifest.json"]).unwrap();
         assert_eq!(
             manifest[0]["RepoTags"],
@@ -172,7 +180,10 @@ mod tests {
         assert_eq!(files.len(), 1 + 2 + 3);
         for (image, top) in [(0, &one), (1, &two)] {
             let name = manifest[image]["Config"].as_str().unwrap();
-            assert_eq!(name, format!("{}.json", hex(&Sha256::digest(&files[name]))));
+            assert_eq!(
+                name,
+                format!("{}.json", to_hex(&Sha256::digest(&files[name])))
+            );
             let configuration: Value = serde_json::from_slice(&files[name]).unwrap();
             let expected = [&base, top].map(|layer| format!("sha256:{}", layer.digest));
             assert_eq!(configuration["rootfs"]["diff_ids"], json!(expected));
@@ -182,7 +193,7 @@ mod tests {
         }
         for layer in [&base, &one, &two] {
             let content = &files[&format!("{}/layer.tar", layer.digest)];
-            assert_eq!(layer.digest, hex(&Sha256::digest(content)));
+            assert_eq!(layer.digest, to_hex(&Sha256::digest(content)));
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Imitations of Bitnami's two images, as layers above one like the official image. They have the
-//! paths, the user and the programs of the originals, and start scripts of our own.
+//! Imitations of Bitnami's two images, as layers on top of our imitation of the official image.
+//! They have the paths, the user and the programs of the originals, and our own start scripts.
 
 use std::fs::File;
 use std::io::Read;
@@ -10,33 +10,38 @@ use anyhow::{Context, Result, bail};
 use super::archive::Image;
 use super::layer::{Layer, LayerWriter};
 
-/// The user of the images, which has no name there.
-const USER: u32 = 1001;
-const HOME: &str = "opt/bitnami/mariadb";
-const PATH: &str = "PATH=/opt/bitnami/common/bin:/opt/bitnami/mariadb/bin:/opt/bitnami/mariadb/sbin:\
+/// The UID that the images run as, which has no user name there.
+const BITNAMI_UID: u32 = 1001;
+const MARIADB_HOME: &str = "opt/bitnami/mariadb";
+const PATH_VARIABLE: &str = "PATH=/opt/bitnami/common/bin:/opt/bitnami/mariadb/bin:/opt/bitnami/mariadb/sbin:\
                     /usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 const GALERA_LIBRARY: &str = "libgalera_smm.so";
 
-const DEFAULTS: &str = include_str!("../../images/bitnami/my.cnf");
-const ENTRY_POINT: &str = include_str!("../../images/bitnami/entrypoint.sh");
-const RUN: &str = include_str!("../../images/bitnami/run.sh");
-const RUN_GALERA: &str = include_str!("../../images/bitnami/run-galera.sh");
+const DEFAULT_CONFIG: &str = include_str!("../../images/bitnami/my.cnf");
+const ENTRYPOINT_SCRIPT: &str = include_str!("../../images/bitnami/entrypoint.sh");
+const RUN_SCRIPT: &str = include_str!("../../images/bitnami/run.sh");
+const RUN_GALERA_SCRIPT: &str = include_str!("../../images/bitnami/run-galera.sh");
 
 /// The files of the images, for the digest of their archive.
-pub const SOURCES: [&str; 4] = [DEFAULTS, ENTRY_POINT, RUN, RUN_GALERA];
+pub const SOURCE_FILES: [&str; 4] = [
+    DEFAULT_CONFIG,
+    ENTRYPOINT_SCRIPT,
+    RUN_SCRIPT,
+    RUN_GALERA_SCRIPT,
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flavor {
+pub enum BitnamiFlavor {
     /// `bitnami/mariadb`
     Standalone,
     /// `bitnami/mariadb-galera`
     Galera,
 }
 
-impl Flavor {
+impl BitnamiFlavor {
     /// The name of the chart, and of the folder with its start scripts.
     #[must_use]
-    pub const fn chart(self) -> &'static str {
+    pub const fn chart_name(self) -> &'static str {
         match self {
             Self::Standalone => "mariadb",
             Self::Galera => "mariadb-galera",
@@ -44,7 +49,7 @@ impl Flavor {
     }
 
     #[must_use]
-    pub fn image(self, series: &str) -> String {
+    pub fn image_name(self, series: &str) -> String {
         match self {
             Self::Standalone => format!("bed.local/bitnami-mariadb:{series}"),
             Self::Galera => format!("bed.local/mariadb-galera:{series}"),
@@ -54,40 +59,49 @@ impl Flavor {
 
 /// The image of `flavor` above `official`. Its last layer is a new file in `folder`.
 pub(super) fn build_image(
-    flavor: Flavor,
+    flavor: BitnamiFlavor,
     series: &str,
     official: &Image,
     folder: &Path,
 ) -> Result<Image> {
-    let scripts = format!("opt/bitnami/scripts/{}", flavor.chart());
-    let mut writer = LayerWriter::create(folder.join(format!("bitnami-{}.tar", flavor.chart())))?;
+    let scripts = format!("opt/bitnami/scripts/{}", flavor.chart_name());
+    let mut writer =
+        LayerWriter::create(folder.join(format!("bitnami-{}.tar", flavor.chart_name())))?;
     write_home(&mut writer)?;
 
-    writer.folder(&scripts, 0o755, 0)?;
-    writer.file(
+    writer.add_folder(&scripts, 0o755, 0)?;
+    writer.add_file(
         &format!("{scripts}/entrypoint.sh"),
         0o755,
-        ENTRY_POINT.as_bytes(),
+        ENTRYPOINT_SCRIPT.as_bytes(),
     )?;
-    writer.whiteout(Path::new("usr/lib/galera"))?;
-    writer.whiteout(&Path::new("usr/lib").join(GALERA_LIBRARY))?;
+    writer.add_whiteout(Path::new("usr/lib/galera"))?;
+    writer.add_whiteout(&Path::new("usr/lib").join(GALERA_LIBRARY))?;
     match flavor {
-        Flavor::Standalone => {
-            writer.file(&format!("{scripts}/run.sh"), 0o755, RUN.as_bytes())?;
+        BitnamiFlavor::Standalone => {
+            writer.add_file(&format!("{scripts}/run.sh"), 0o755, RUN_SCRIPT.as_bytes())?;
             for program in ["socat", "socat1", "bzip2", "xz", "zstd"] {
-                writer.whiteout(&Path::new("usr/bin").join(program))?;
+                writer.add_whiteout(&Path::new("usr/bin").join(program))?;
             }
         }
-        Flavor::Galera => {
-            writer.file(&format!("{scripts}/run.sh"), 0o755, RUN_GALERA.as_bytes())?;
+        BitnamiFlavor::Galera => {
+            writer.add_file(
+                &format!("{scripts}/run.sh"),
+                0o755,
+                RUN_GALERA_SCRIPT.as_bytes(),
+            )?;
             let library =
                 read_galera_library(official.layers.first().context("an image has a layer")?)?;
-            writer.file(&format!("{HOME}/lib/{GALERA_LIBRARY}"), 0o755, &library)?;
+            writer.add_file(
+                &format!("{MARIADB_HOME}/lib/{GALERA_LIBRARY}"),
+                0o755,
+                &library,
+            )?;
         }
     }
 
     Ok(Image {
-        names: vec![flavor.image(series)],
+        names: vec![flavor.image_name(series)],
         layers: official
             .layers
             .iter()
@@ -96,8 +110,8 @@ pub(super) fn build_image(
             .collect(),
         entrypoint: vec![format!("/{scripts}/entrypoint.sh")],
         command: vec![format!("/{scripts}/run.sh")],
-        environment: vec![PATH.into()],
-        user: Some(USER),
+        environment: vec![PATH_VARIABLE.into()],
+        user: Some(BITNAMI_UID),
     })
 }
 
@@ -108,36 +122,39 @@ fn write_home(writer: &mut LayerWriter) -> Result<()> {
         "opt",
         "opt/bitnami",
         "opt/bitnami/scripts",
-        HOME,
+        MARIADB_HOME,
     ] {
-        writer.folder(folder, 0o755, 0)?;
+        writer.add_folder(folder, 0o755, 0)?;
     }
     for folder in ["bin", "lib"] {
-        writer.folder(&format!("{HOME}/{folder}"), 0o755, 0)?;
+        writer.add_folder(&format!("{MARIADB_HOME}/{folder}"), 0o755, 0)?;
     }
     for folder in [".bootstrap", "conf", "logs", "secrets", "tmp"] {
-        writer.folder(&format!("{HOME}/{folder}"), 0o755, USER)?;
+        writer.add_folder(&format!("{MARIADB_HOME}/{folder}"), 0o755, BITNAMI_UID)?;
     }
     for folder in ["bitnami", "bitnami/mariadb"] {
-        writer.folder(folder, 0o755, USER)?;
+        writer.add_folder(folder, 0o755, BITNAMI_UID)?;
     }
 
-    writer.file("etc/mysql/mariadb.cnf", 0o644, DEFAULTS.as_bytes())?;
+    writer.add_file("etc/mysql/mariadb.cnf", 0o644, DEFAULT_CONFIG.as_bytes())?;
     for (name, program) in [
         ("mariadb", "mariadb"),
         ("mariadb-admin", "mariadb-admin"),
         ("mysql", "mariadb"),
         ("mysqladmin", "mariadb-admin"),
     ] {
-        writer.symlink(
-            &format!("{HOME}/bin/{name}"),
+        writer.add_symlink(
+            &format!("{MARIADB_HOME}/bin/{name}"),
             &format!("/usr/bin/{program}"),
         )?;
     }
 
     // The entry point below writes to these folders, and the charts make only their own writable.
-    writer.symlink("run/mysqld", &format!("/{HOME}/tmp"))?;
-    writer.symlink("docker-entrypoint-initdb.d", &format!("/{HOME}/tmp/initdb"))
+    writer.add_symlink("run/mysqld", &format!("/{MARIADB_HOME}/tmp"))?;
+    writer.add_symlink(
+        "docker-entrypoint-initdb.d",
+        &format!("/{MARIADB_HOME}/tmp/initdb"),
+    )
 }
 
 fn read_galera_library(base: &Layer) -> Result<Vec<u8>> {

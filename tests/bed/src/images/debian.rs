@@ -1,5 +1,5 @@
-//! A Debian tree in a folder: made by mmdebstrap, filled by this machine's apt from outside, so that
-//! nothing in the tree needs the network, its certificates or its proxy.
+//! A Debian tree in a folder: made by mmdebstrap, filled by this machine's apt from outside, so
+//! that nothing in the tree needs the network, its certificates or its proxy.
 
 use std::fs;
 use std::io::Write as _;
@@ -9,11 +9,11 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::apt::{Sources, Version, versions};
+use super::apt::{AptSources, DebianVersion, parse_madison_versions};
 use crate::components::tool;
 
-/// What is never unpacked: the images hold what runs, nothing to read and nothing to compile with.
-pub const LEFT_OUT: &[&str] = &[
+/// Paths that dpkg never unpacks: the images need no documentation and nothing to compile with.
+pub const DPKG_EXCLUDED_PATHS: &[&str] = &[
     "/usr/share/doc/*",
     "/usr/share/man/*",
     "/usr/share/locale/*",
@@ -38,14 +38,15 @@ pub const LEFT_OUT: &[&str] = &[
     "/usr/share/mariadb/*/errmsg.sys",
 ];
 
-/// What is unpacked all the same.
-pub const KEPT: &[&str] = &[
+/// Exceptions to [`DPKG_EXCLUDED_PATHS`].
+pub const DPKG_INCLUDED_PATHS: &[&str] = &[
     "/usr/share/mysql/english/errmsg.sys",
     "/usr/share/mariadb/english/errmsg.sys",
 ];
 
-/// What a running container mounts or makes anew, what only apt needs, and what the image's own layer brings.
-pub const NOT_PACKED: &[&str] = &[
+/// Paths that are left out of the layers: a container mounts or recreates them, only apt needs
+/// them, or the image's own layer provides them.
+pub const LAYER_EXCLUDED_PATHS: &[&str] = &[
     "dev",
     "proc",
     "sys",
@@ -64,23 +65,24 @@ pub const NOT_PACKED: &[&str] = &[
 ];
 
 /// A tree that apt and dpkg can work on.
-pub struct Tree(PathBuf);
+pub struct DebianTree(PathBuf);
 
-impl Tree {
+impl DebianTree {
     /// A minimal Debian of this `suite` with `packages`.
     ///
     /// # Errors
     /// If mmdebstrap is missing or fails; it needs root and the archive.
     pub fn bootstrap(
-        place: &Path,
+        dir: &Path,
         suite: &str,
         packages: &[&str],
-        sources: &Sources,
+        sources: &AptSources,
     ) -> Result<Self> {
-        let list = place.with_extension("list");
-        fs::write(&list, sources.list(suite))?;
-        let mut command = private("mmdebstrap", None)?;
-        // The lists stay for `versions` and `install`.
+        let list = dir.with_extension("list");
+        fs::write(&list, sources.sources_list(suite))?;
+
+        let mut command = in_mount_namespace("mmdebstrap", None)?;
+        // Keep the package lists for `available_versions` and `install`.
         command.args([
             "--mode=root",
             "--variant=minbase",
@@ -96,7 +98,10 @@ impl Tree {
         ] {
             command.arg(format!("--aptopt={option}"));
         }
-        for (rule, paths) in [("path-exclude", LEFT_OUT), ("path-include", KEPT)] {
+        for (rule, paths) in [
+            ("path-exclude", DPKG_EXCLUDED_PATHS),
+            ("path-include", DPKG_INCLUDED_PATHS),
+        ] {
             for path in paths {
                 command.arg(format!("--dpkgopt={rule}={path}"));
             }
@@ -104,10 +109,11 @@ impl Tree {
         command
             .arg("--dpkgopt=force-unsafe-io")
             .arg(suite)
-            .args([place, &list]);
+            .args([dir, &list]);
         tool::run(&mut command, "util-linux", |_| {})?;
         fs::remove_file(list)?;
-        let tree = Self(place.to_owned());
+
+        let tree = Self(dir.to_owned());
         // Packages must not start servers here.
         let policy = tree.0.join("usr/sbin/policy-rc.d");
         fs::write(&policy, "#!/bin/sh\nexit 101\n")?;
@@ -120,20 +126,18 @@ impl Tree {
         &self.0
     }
 
-    /// A second tree equal to this one.
+    /// Copies this tree to `dir`.
     ///
     /// # Errors
-    /// Those of `cp`.
-    pub fn copy(&self, place: &Path) -> Result<Self> {
+    /// If `cp` fails.
+    pub fn copy_to(&self, dir: &Path) -> Result<Self> {
         let mut command = Command::new("cp");
-        command
-            .args(["-a", "--reflink=auto"])
-            .args([&self.0, place]);
+        command.args(["-a", "--reflink=auto"]).args([&self.0, dir]);
         tool::run(&mut command, "coreutils", |_| {})?;
-        Ok(Self(place.to_owned()))
+        Ok(Self(dir.to_owned()))
     }
 
-    /// Adds a system user with a group of its own; `id` is both numbers.
+    /// Adds a system user with its own group; `id` is both the UID and the GID.
     ///
     /// # Errors
     /// If the files cannot be written.
@@ -159,9 +163,9 @@ impl Tree {
     ///
     /// # Errors
     /// If it has none.
-    pub fn versions(&self, package: &str) -> Result<Vec<Version>> {
-        let mut command = self.apt("apt-cache")?;
-        let found = versions(&tool::run(
+    pub fn available_versions(&self, package: &str) -> Result<Vec<DebianVersion>> {
+        let mut command = self.apt_command("apt-cache")?;
+        let found = parse_madison_versions(&tool::run(
             command.args(["madison", package]),
             "util-linux",
             |_| {},
@@ -173,12 +177,12 @@ impl Tree {
         Ok(found)
     }
 
-    /// Installs `packages`, all of them in this one version.
+    /// Installs `packages`, all in the same `version`.
     ///
     /// # Errors
-    /// apt's own.
-    pub fn install(&self, packages: &[&str], version: &Version) -> Result<()> {
-        let mut command = self.apt("apt-get")?;
+    /// If apt fails.
+    pub fn install(&self, packages: &[&str], version: &DebianVersion) -> Result<()> {
+        let mut command = self.apt_command("apt-get")?;
         command.args(["install", "--yes", "--quiet"]);
         command.args(
             packages
@@ -189,8 +193,9 @@ impl Tree {
         Ok(())
     }
 
-    /// A program of apt that works on this tree. The settings that mmdebstrap left in it hold.
-    fn apt(&self, program: &str) -> Result<Command> {
+    /// Builds a command for an apt program that works on this tree, with the settings that
+    /// mmdebstrap left in it.
+    fn apt_command(&self, program: &str) -> Result<Command> {
         let tree = self
             .0
             .to_str()
@@ -201,7 +206,8 @@ impl Tree {
              APT::Sandbox::User \"root\";\nAPT::Keep-Downloaded-Packages \"false\";\n"
         );
         fs::write(&config, text)?;
-        let mut command = private(program, Some(&self.0.join("proc")))?;
+
+        let mut command = in_mount_namespace(program, Some(&self.0.join("proc")))?;
         command
             .env("APT_CONFIG", config)
             .env("DEBIAN_FRONTEND", "noninteractive");
@@ -209,12 +215,13 @@ impl Tree {
     }
 }
 
-/// `program` in a mount namespace of its own: what it mounts in a tree goes with it, even if it is
-/// killed, so that removing the tree never reaches into this machine's /dev. Packages' scripts want
-/// a `proc`.
-fn private(program: &str, proc: Option<&Path>) -> Result<Command> {
+/// Builds a command that runs `program` in a private mount namespace. Its mounts vanish with it
+/// even if it is killed, so removing the tree never reaches into this machine's /dev. Package
+/// scripts need `proc` to be mounted.
+fn in_mount_namespace(program: &str, proc: Option<&Path>) -> Result<Command> {
     let packages = "apt mmdebstrap debian-archive-keyring";
     tool::run(Command::new(program).arg("--version"), packages, |_| {})?;
+
     let mut command = Command::new("unshare");
     command.arg("--mount");
     if let Some(proc) = proc {

@@ -1,4 +1,5 @@
-//! Image layers: uncompressed tars with what a layer adds to, changes in and removes from those below.
+//! Image layers: uncompressed tars with what a layer adds to, changes in and removes from those
+//! below.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -12,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 
-/// Hex digits of a SHA-256.
-pub fn hex(digest: &[u8]) -> String {
+/// Formats a digest as lower-case hex digits.
+pub fn to_hex(digest: &[u8]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -28,7 +29,7 @@ pub struct Layer {
 /// A layer that is being written.
 pub struct LayerWriter {
     path: PathBuf,
-    tar: Builder<Hashing<BufWriter<File>>>,
+    tar: Builder<HashingWriter<BufWriter<File>>>,
 }
 
 impl LayerWriter {
@@ -36,7 +37,7 @@ impl LayerWriter {
         let path = path.into();
         let file = File::create(&path)
             .with_context(|| format!("{} cannot be written.", path.display()))?;
-        let mut tar = Builder::new(Hashing {
+        let mut tar = Builder::new(HashingWriter {
             inner: BufWriter::with_capacity(1 << 20, file),
             hash: Sha256::new(),
         });
@@ -45,9 +46,9 @@ impl LayerWriter {
         Ok(Self { path, tar })
     }
 
-    /// A folder owned by user and group `owner`.
-    pub fn folder(&mut self, name: &str, mode: u32, owner: u32) -> Result<()> {
-        let mut header = header(EntryType::Directory, mode, 0);
+    /// Adds a folder owned by user and group `owner`.
+    pub fn add_folder(&mut self, name: &str, mode: u32, owner: u32) -> Result<()> {
+        let mut header = reproducible_header(EntryType::Directory, mode, 0);
         header.set_uid(u64::from(owner));
         header.set_gid(u64::from(owner));
         Ok(self
@@ -55,32 +56,34 @@ impl LayerWriter {
             .append_data(&mut header, format!("{name}/"), std::io::empty())?)
     }
 
-    /// A file owned by root.
-    pub fn file(&mut self, name: &str, mode: u32, content: &[u8]) -> Result<()> {
-        let mut header = header(EntryType::Regular, mode, content.len());
+    /// Adds a file owned by root.
+    pub fn add_file(&mut self, name: &str, mode: u32, content: &[u8]) -> Result<()> {
+        let mut header = reproducible_header(EntryType::Regular, mode, content.len());
         Ok(self.tar.append_data(&mut header, name, content)?)
     }
 
-    pub fn symlink(&mut self, name: &str, target: &str) -> Result<()> {
-        let mut header = header(EntryType::Symlink, 0o777, 0);
+    pub fn add_symlink(&mut self, name: &str, target: &str) -> Result<()> {
+        let mut header = reproducible_header(EntryType::Symlink, 0o777, 0);
         Ok(self.tar.append_link(&mut header, name, target)?)
     }
 
-    /// Hides `name` of the layers below, a folder with all that is in it.
-    pub fn whiteout(&mut self, name: &Path) -> Result<()> {
+    /// Adds a whiteout that hides `name` in the layers below; a folder is hidden with all its
+    /// contents.
+    pub fn add_whiteout(&mut self, name: &Path) -> Result<()> {
         let hidden = name
             .file_name()
             .context("the root itself cannot be hidden")?;
         let mut mark = std::ffi::OsString::from(".wh.");
         mark.push(hidden);
-        let mut header = header(EntryType::Regular, 0o644, 0);
+        let mut header = reproducible_header(EntryType::Regular, 0o644, 0);
         Ok(self
             .tar
             .append_data(&mut header, name.with_file_name(mark), std::io::empty())?)
     }
 
-    /// The file, folder or link at `path` with its owner, mode and time; a folder without what is in it.
-    pub fn copy(&mut self, path: &Path, name: &Path) -> Result<()> {
+    /// Adds the file, folder or link at `path` with its owner, mode and time. A folder is added
+    /// without its contents.
+    pub fn add_from_disk(&mut self, path: &Path, name: &Path) -> Result<()> {
         self.tar
             .append_path_with_name(path, name)
             .with_context(|| format!("{} cannot be packed.", path.display()))
@@ -91,13 +94,13 @@ impl LayerWriter {
         hashing.flush()?;
         Ok(Layer {
             path: self.path,
-            digest: hex(&hashing.hash.finalize()),
+            digest: to_hex(&hashing.hash.finalize()),
         })
     }
 }
 
 /// A header without owner and time, so that equal content makes equal layers.
-pub fn header(kind: EntryType, mode: u32, size: usize) -> Header {
+pub fn reproducible_header(kind: EntryType, mode: u32, size: usize) -> Header {
     let mut header = Header::new_gnu();
     header.set_entry_type(kind);
     header.set_mode(mode);
@@ -108,13 +111,13 @@ pub fn header(kind: EntryType, mode: u32, size: usize) -> Header {
     header
 }
 
-/// What passes through is hashed.
-struct Hashing<W> {
+/// A writer that hashes everything that passes through it.
+struct HashingWriter<W> {
     inner: W,
     hash: Sha256,
 }
 
-impl<W: Write> Write for Hashing<W> {
+impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let written = self.inner.write(bytes)?;
         self.hash.update(&bytes[..written]);
@@ -126,81 +129,85 @@ impl<W: Write> Write for Hashing<W> {
     }
 }
 
-/// What a tree holds: enough to see later what has changed in it.
+/// The state of each file in a tree, used to detect later changes.
 #[derive(Debug, Default)]
-pub struct Index(BTreeMap<PathBuf, Trait>);
+pub struct TreeIndex(BTreeMap<PathBuf, FileState>);
 
-/// Distinguishes two states of a file. Size and time stand for the content: a package manager never
-/// changes a file within the second it was made in.
+/// The attributes that distinguish two states of a file. Size and time stand for the content: a
+/// package manager never changes a file within the second in which it was created.
 #[derive(Debug, PartialEq, Eq)]
-struct Trait {
+struct FileState {
     mode: u32,
     owner: (u32, u32),
-    /// Size and time in seconds; of plain files only.
-    content: Option<(u64, i64)>,
-    target: Option<PathBuf>,
+    /// Size and modification time in seconds; only for regular files.
+    size_and_mtime: Option<(u64, i64)>,
+    link_target: Option<PathBuf>,
 }
 
-impl Trait {
-    fn of(path: &Path, meta: &Metadata) -> Result<Self> {
+impl FileState {
+    fn from_metadata(path: &Path, meta: &Metadata) -> Result<Self> {
         let kind = meta.file_type();
         Ok(Self {
             mode: meta.mode(),
             owner: (meta.uid(), meta.gid()),
-            content: kind.is_file().then(|| (meta.size(), meta.mtime())),
-            target: kind.is_symlink().then(|| fs::read_link(path)).transpose()?,
+            size_and_mtime: kind.is_file().then(|| (meta.size(), meta.mtime())),
+            link_target: kind.is_symlink().then(|| fs::read_link(path)).transpose()?,
         })
     }
 }
 
-/// Writes the whole `tree` without the `excluded` folders (paths relative to it) and says what it held.
-pub fn whole(tree: &Path, excluded: &[&str], into: &mut LayerWriter) -> Result<Index> {
-    changes(&Index::default(), tree, excluded, into)
+/// Writes the whole `tree` except the `excluded` folders (paths relative to it), and returns its
+/// index.
+pub fn write_tree(tree: &Path, excluded: &[&str], writer: &mut LayerWriter) -> Result<TreeIndex> {
+    write_changes(&TreeIndex::default(), tree, excluded, writer)
 }
 
-/// Writes how `tree` differs from the state that `before` describes.
-pub fn changes(
-    before: &Index,
+/// Writes how `tree` differs from the state in `before`, and returns its current index.
+pub fn write_changes(
+    before: &TreeIndex,
     tree: &Path,
     excluded: &[&str],
-    into: &mut LayerWriter,
-) -> Result<Index> {
-    let mut now = Index::default();
-    walk(tree, Path::new(""), excluded, &mut |name, meta| {
+    writer: &mut LayerWriter,
+) -> Result<TreeIndex> {
+    let mut current = TreeIndex::default();
+    walk_tree(tree, Path::new(""), excluded, &mut |name, meta| {
         let path = tree.join(name);
-        let found = Trait::of(&path, meta)?;
-        if before.0.get(name) != Some(&found) {
-            into.copy(&path, name)?;
+        let state = FileState::from_metadata(&path, meta)?;
+        if before.0.get(name) != Some(&state) {
+            writer.add_from_disk(&path, name)?;
         }
-        now.0.insert(name.to_owned(), found);
+        current.0.insert(name.to_owned(), state);
         Ok(())
     })?;
-    let gone = |name: &Path| before.0.contains_key(name) && !now.0.contains_key(name);
-    for name in before.0.keys().filter(|name| gone(name)) {
-        // What was in a folder that is gone is hidden with it.
-        if !name.parent().is_some_and(&gone) {
-            into.whiteout(name)?;
+
+    let is_removed = |name: &Path| before.0.contains_key(name) && !current.0.contains_key(name);
+    for name in before.0.keys().filter(|name| is_removed(name)) {
+        // The whiteout of a removed folder also hides its contents.
+        if !name.parent().is_some_and(&is_removed) {
+            writer.add_whiteout(name)?;
         }
     }
-    Ok(now)
+    Ok(current)
 }
 
-/// Calls `visit` for everything below `tree/at`, folders before what is in them, in the order of names.
-fn walk(
+/// Calls `visit` for everything below `tree/subpath` in name order, each folder before its
+/// contents.
+fn walk_tree(
     tree: &Path,
-    at: &Path,
+    subpath: &Path,
     excluded: &[&str],
     visit: &mut dyn FnMut(&Path, &Metadata) -> Result<()>,
 ) -> Result<()> {
-    let folder = tree.join(at);
+    let folder = tree.join(subpath);
     let entries =
         fs::read_dir(&folder).with_context(|| format!("{} cannot be read.", folder.display()))?;
     let mut names = entries
         .map(|entry| Ok(entry?.file_name()))
         .collect::<Result<Vec<_>>>()?;
     names.sort_by(|a, b| a.as_bytes().cmp(b.as_bytes()));
+
     for name in names {
-        let name = at.join(name);
+        let name = subpath.join(name);
         if excluded.iter().any(|folder| name == Path::new(folder)) {
             continue;
         }
@@ -211,7 +218,7 @@ fn walk(
         }
         visit(&name, &meta)?;
         if kind.is_dir() {
-            walk(tree, &name, excluded, visit)?;
+            walk_tree(tree, &name, excluded, visit)?;
         }
     }
     Ok(())
@@ -223,7 +230,7 @@ mod tests {
 
     use super::*;
 
-    fn names(layer: &Layer) -> Vec<String> {
+    fn entry_names(layer: &Layer) -> Vec<String> {
         let mut archive = tar::Archive::new(File::open(&layer.path).unwrap());
         let name = |entry: std::io::Result<tar::Entry<File>>| {
             entry.unwrap().path().unwrap().display().to_string()
@@ -231,7 +238,7 @@ mod tests {
         archive.entries().unwrap().map(name).collect()
     }
 
-    fn tree(root: &Path) {
+    fn create_sample_tree(root: &Path) {
         for folder in ["etc/old", "usr/bin", "tmp/x", "var"] {
             fs::create_dir_all(root.join(folder)).unwrap();
         }
@@ -252,9 +259,9 @@ mod tests {
     fn a_whole_tree_is_packed_in_order_without_what_is_excluded() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("root");
-        tree(&root);
+        create_sample_tree(&root);
         let mut writer = LayerWriter::create(dir.path().join("layer.tar")).unwrap();
-        whole(&root, &["tmp"], &mut writer).unwrap();
+        write_tree(&root, &["tmp"], &mut writer).unwrap();
         let layer = writer.finish().unwrap();
         let expected = [
             "etc",
@@ -269,18 +276,18 @@ mod tests {
             "var",
             "var/stays",
         ];
-        assert_eq!(names(&layer), expected);
+        assert_eq!(entry_names(&layer), expected);
         let content = fs::read(&layer.path).unwrap();
-        assert_eq!(layer.digest, hex(&Sha256::digest(content)));
+        assert_eq!(layer.digest, to_hex(&Sha256::digest(content)));
     }
 
     #[test]
     fn a_difference_holds_what_is_new_changed_and_gone() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("root");
-        tree(&root);
+        create_sample_tree(&root);
         let mut base = LayerWriter::create(dir.path().join("base.tar")).unwrap();
-        let before = whole(&root, &["tmp"], &mut base).unwrap();
+        let before = write_tree(&root, &["tmp"], &mut base).unwrap();
         base.finish().unwrap();
 
         fs::remove_dir_all(root.join("etc/old")).unwrap();
@@ -292,7 +299,7 @@ mod tests {
         fs::remove_file(root.join("usr/bin/tool")).unwrap();
         fs::write(root.join("tmp/ignored"), "").unwrap();
         let mut writer = LayerWriter::create(dir.path().join("layer.tar")).unwrap();
-        changes(&before, &root, &["tmp"], &mut writer).unwrap();
+        write_changes(&before, &root, &["tmp"], &mut writer).unwrap();
         let layer = writer.finish().unwrap();
         let expected = [
             "etc/passwd",
@@ -302,33 +309,33 @@ mod tests {
             "etc/.wh.old",
             "usr/bin/.wh.tool",
         ];
-        assert_eq!(names(&layer), expected);
+        assert_eq!(entry_names(&layer), expected);
     }
 
     #[test]
     fn nothing_changed_is_an_empty_layer() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("root");
-        tree(&root);
+        create_sample_tree(&root);
         let mut base = LayerWriter::create(dir.path().join("base.tar")).unwrap();
-        let before = whole(&root, &[], &mut base).unwrap();
+        let before = write_tree(&root, &[], &mut base).unwrap();
         let mut writer = LayerWriter::create(dir.path().join("layer.tar")).unwrap();
-        changes(&before, &root, &[], &mut writer).unwrap();
-        assert!(names(&writer.finish().unwrap()).is_empty());
+        write_changes(&before, &root, &[], &mut writer).unwrap();
+        assert!(entry_names(&writer.finish().unwrap()).is_empty());
     }
 
     #[test]
-    fn made_entries_do_not_depend_on_time_or_user() {
+    fn generated_entries_do_not_depend_on_time_or_user() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str| {
             let mut writer = LayerWriter::create(dir.path().join(name)).unwrap();
-            writer.folder("bin", 0o755, 0).unwrap();
-            writer.file("bin/sh", 0o755, b"#!").unwrap();
-            writer.symlink("bin/bash", "sh").unwrap();
+            writer.add_folder("bin", 0o755, 0).unwrap();
+            writer.add_file("bin/sh", 0o755, b"#!").unwrap();
+            writer.add_symlink("bin/bash", "sh").unwrap();
             writer.finish().unwrap()
         };
         let layer = write("a");
         assert_eq!(layer.digest, write("b").digest);
-        assert_eq!(names(&layer), ["bin/", "bin/sh", "bin/bash"]);
+        assert_eq!(entry_names(&layer), ["bin/", "bin/sh", "bin/bash"]);
     }
 }

@@ -1,4 +1,5 @@
-//! MariaDB images, laid out like the official ones: Debian's packages under an entry point of our own.
+//! MariaDB images, laid out like the official ones: Debian's packages under an entry point of our
+//! own.
 //!
 //! Two cache entries per Debian release: the layers with the packages, which take a minute, and the
 //! archive of the images, which takes seconds to pack anew when the entry point changes.
@@ -10,52 +11,65 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use super::apt::Sources;
+use super::apt::AptSources;
 use super::archive::{self, Image};
-use super::bitnami::{self, Flavor};
-use super::debian::{KEPT, LEFT_OUT, NOT_PACKED, Tree};
-use super::layer::{Layer, LayerWriter, changes, whole};
+use super::bitnami::{self, BitnamiFlavor};
+use super::debian::{DPKG_EXCLUDED_PATHS, DPKG_INCLUDED_PATHS, DebianTree, LAYER_EXCLUDED_PATHS};
+use super::layer::{Layer, LayerWriter, write_changes, write_tree};
 use crate::cache::{Cache, digest};
-use crate::progress::{Progress, Step};
+use crate::progress::{ProgressReporter, ProgressStep};
 
 /// A Debian release with a MariaDB series of its own.
 #[derive(Debug, Clone, Copy)]
-pub struct Release {
+pub struct DebianRelease {
     suite: &'static str,
-    /// "10.11"
+    /// The MariaDB series, such as "10.11".
     series: &'static str,
-    /// Further packages. The official images have `zstd` and Bitnami's do not, so backups are tried with and without it.
-    tools: &'static [&'static str],
+    /// Further packages. The official images have `zstd` and Bitnami's do not, so backups are tried
+    /// with and without it.
+    extra_packages: &'static [&'static str],
 }
 
 /// The releases whose MariaDB the bed runs.
-pub const RELEASES: [Release; 2] = [
-    Release {
+pub const RELEASES: [DebianRelease; 2] = [
+    DebianRelease {
         suite: "bookworm",
         series: "10.11",
-        tools: &[],
+        extra_packages: &[],
     },
-    Release {
+    DebianRelease {
         suite: "trixie",
         series: "11.8",
-        tools: &["zstd"],
+        extra_packages: &["zstd"],
     },
 ];
 
-impl Release {
-    /// Of all that the layers with MariaDB's packages depend on.
+impl DebianRelease {
+    /// A digest of everything that the layers with MariaDB's packages depend on.
     fn layers_digest(self) -> String {
-        let lists = [BASE, self.tools, MARIADB, LEFT_OUT, KEPT, NOT_PACKED].concat();
-        digest([RECIPE, self.suite, self.series].into_iter().chain(lists))
+        let lists = [
+            BASE_PACKAGES,
+            self.extra_packages,
+            MARIADB_PACKAGES,
+            DPKG_EXCLUDED_PATHS,
+            DPKG_INCLUDED_PATHS,
+            LAYER_EXCLUDED_PATHS,
+        ]
+        .concat();
+        digest(
+            [LAYER_RECIPE_VERSION, self.suite, self.series]
+                .into_iter()
+                .chain(lists),
+        )
     }
 
     fn archive_digest(self) -> String {
         let layers = self.layers_digest();
-        let top = TOP
+        let top = TOP_LAYER_FILES
             .iter()
             .flat_map(|(name, _, content)| [*name, *content])
-            .chain(bitnami::SOURCES);
-        digest([PACKING, &layers].into_iter().chain(top))
+            .chain(bitnami::SOURCE_FILES);
+        digest([ARCHIVE_RECIPE_VERSION, &layers].into_iter().chain(top))
     }
 
     fn archive_name(self) -> String {
@@ -63,24 +77,25 @@ impl Release {
     }
 }
 
-const IMAGE: &str = "bed.local/mariadb";
+const IMAGE_REPOSITORY: &str = "bed.local/mariadb";
 
 /// How many versions of a series become images, if the archive has them: an upgrade needs two.
-const VERSIONS: usize = 2;
+const VERSIONS_PER_SERIES: usize = 2;
 
-/// Changed when the code makes other layers from the same inputs.
-const RECIPE: &str = "1";
-/// Changed when the code makes other archives from the same layers.
-const PACKING: &str = "3";
+/// Increment this when the code produces different layers from the same inputs.
+const LAYER_RECIPE_VERSION: &str = "1";
+/// Increment this when the code produces different archives from the same layers.
+const ARCHIVE_RECIPE_VERSION: &str = "3";
 
-const USUAL_LAYERS: Duration = Duration::from_secs(95);
+const USUAL_LAYER_BUILD_TIME: Duration = Duration::from_secs(95);
 
-/// The user of the official images.
-const MYSQL: (&str, u32, &str) = ("mysql", 999, "/var/lib/mysql");
+/// The user of the official images: name, UID and home directory.
+const MYSQL_USER: (&str, u32, &str) = ("mysql", 999, "/var/lib/mysql");
 
-/// All that the server, its state transfers and its backups depend on: common to all versions, so
-/// that their layers share it. What a release calls otherwise comes with MariaDB itself.
-const BASE: &[&str] = &[
+/// The packages that the server, its state transfers and its backups depend on. They are common to
+/// all versions, which therefore share the base layer. Packages whose names differ between releases
+/// are pulled in with MariaDB itself.
+const BASE_PACKAGES: &[&str] = &[
     "adduser",
     "ca-certificates",
     "galera-4",
@@ -102,7 +117,7 @@ const BASE: &[&str] = &[
     "tzdata",
 ];
 
-const MARIADB: &[&str] = &[
+const MARIADB_PACKAGES: &[&str] = &[
     "mariadb-backup",
     "mariadb-client",
     "mariadb-client-core",
@@ -112,7 +127,7 @@ const MARIADB: &[&str] = &[
 ];
 
 /// The top layer's files: name, mode, content.
-const TOP: [(&str, u32, &str); 5] = [
+const TOP_LAYER_FILES: [(&str, u32, &str); 5] = [
     (
         "etc/mysql/mariadb.cnf",
         0o644,
@@ -140,23 +155,23 @@ const TOP: [(&str, u32, &str); 5] = [
     ),
 ];
 
-/// What the layers of a release are, in their folder.
+/// The list of a release's layers, stored in their cache folder.
 #[derive(Debug, Serialize, Deserialize)]
-struct Layers {
+struct ReleaseLayers {
     base: Layer,
     /// Newest first: the version as the images call it, and its layer on top of `base`.
     versions: Vec<(String, Layer)>,
 }
 
-impl Layers {
-    const FILE: &str = "layers.json";
+impl ReleaseLayers {
+    const FILE_NAME: &str = "layers.json";
 
-    /// Reads what [`build`] wrote.
+    /// Reads the list that [`build_layers`] wrote.
     fn read(folder: &Path) -> Result<Self> {
-        let text = fs::read(folder.join(Self::FILE))?;
+        let text = fs::read(folder.join(Self::FILE_NAME))?;
         let mut layers: Self = serde_json::from_slice(&text)?;
-        let all = layers.versions.iter_mut().map(|(_, layer)| layer);
-        for layer in all.chain([&mut layers.base]) {
+        let version_layers = layers.versions.iter_mut().map(|(_, layer)| layer);
+        for layer in version_layers.chain([&mut layers.base]) {
             layer.path = folder.join(&layer.path);
         }
         Ok(layers)
@@ -165,26 +180,27 @@ impl Layers {
 
 /// An image, and the version that its server reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub struct ServerImage {
     pub image: String,
     pub version: String,
 }
 
-/// What an upgrade within a series goes between.
+/// The two images between which an upgrade within a series is tested.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pair {
-    /// By the name of the series, which clusters are made with.
-    pub newest: Server,
-    /// The version before it. Where the archive has none: the newest, built again, as official images are.
-    pub other: Server,
+pub struct UpgradePair {
+    /// The newest version, tagged with the series name that clusters are created with.
+    pub newest: ServerImage,
+    /// The previous version. If the Debian archive has none, a rebuild of the newest, as happens
+    /// with official images.
+    pub other: ServerImage,
 }
 
-impl Pair {
-    /// `versions`: newest first.
-    fn of(series: &str, versions: &[String]) -> Option<Self> {
+impl UpgradePair {
+    /// Chooses the pair from `versions`, which are sorted newest first.
+    fn from_versions(series: &str, versions: &[String]) -> Option<Self> {
         let newest = versions.first()?;
-        let server = |tag: &str, version: &str| Server {
-            image: format!("{IMAGE}:{tag}"),
+        let server = |tag: &str, version: &str| ServerImage {
+            image: format!("{IMAGE_REPOSITORY}:{tag}"),
             version: version.to_owned(),
         };
         let other = versions.get(1).map_or_else(
@@ -198,33 +214,39 @@ impl Pair {
     }
 }
 
-/// The archive with the images of a release: `bed.local/mariadb:<version>` each and those of its [`Pair`]; the newest also,
-/// laid out like each of Bitnami's images.
+/// Returns the archive with the images of a release, building it if it is not cached. It holds
+/// `bed.local/mariadb:<version>` for each version, the images of the [`UpgradePair`], and the
+/// newest version laid out like each of Bitnami's images.
 ///
 /// # Errors
-/// If a program is missing, the archive of Debian is out of reach, or a package does not install.
-pub fn archive(release: Release, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let Release { suite, series, .. } = release;
-    let layers = cache.get("mariadb-layers", &release.layers_digest(), |place| {
-        let doing = format!("installing MariaDB {series} of Debian {suite} for the images");
-        progress.during(doing, Some(USUAL_LAYERS), |step| {
-            build(release, place, step)
+/// If a program is missing, the Debian archive is unreachable, or a package does not install.
+pub fn ensure_archive(
+    release: DebianRelease,
+    cache: &Cache,
+    progress: &ProgressReporter,
+) -> Result<PathBuf> {
+    let DebianRelease { suite, series, .. } = release;
+    let layers = cache.get_or_build("mariadb-layers", &release.layers_digest(), |dir| {
+        let activity = format!("installing MariaDB {series} of Debian {suite} for the images");
+        progress.run_step(activity, Some(USUAL_LAYER_BUILD_TIME), |step| {
+            build_layers(release, dir, step)
         })
     })?;
+
     let name = release.archive_name();
-    let place = cache.get("image", &release.archive_digest(), |place| {
-        progress.during(
+    let dir = cache.get_or_build("image", &release.archive_digest(), |dir| {
+        progress.run_step(
             format!("packing the images of MariaDB {series}"),
             None,
-            |_| pack(series, Layers::read(&layers)?, place, &name),
+            |_| pack_archive(series, ReleaseLayers::read(&layers)?, dir, &name),
         )
     })?;
-    Ok(place.join(name))
+    Ok(dir.join(name))
 }
 
 /// The archive of a series if it has been built.
-pub fn built(series: &str, cache: &Cache) -> Option<PathBuf> {
-    let release = of(series)?;
+pub fn cached_archive(series: &str, cache: &Cache) -> Option<PathBuf> {
+    let release = find_release(series)?;
     Some(
         cache
             .find("image", &release.archive_digest())?
@@ -232,45 +254,48 @@ pub fn built(series: &str, cache: &Cache) -> Option<PathBuf> {
     )
 }
 
-/// The images of a series that upgrades go between, if they have been built.
-pub fn pair(series: &str, cache: &Cache) -> Option<Pair> {
-    let layers = Layers::read(&cache.find("mariadb-layers", &of(series)?.layers_digest())?).ok()?;
+/// The images for upgrade tests within a series, if they have been built.
+pub fn cached_upgrade_pair(series: &str, cache: &Cache) -> Option<UpgradePair> {
+    let layers =
+        ReleaseLayers::read(&cache.find("mariadb-layers", &find_release(series)?.layers_digest())?)
+            .ok()?;
     let versions: Vec<String> = layers
         .versions
         .into_iter()
         .map(|(version, _)| version)
         .collect();
-    Pair::of(series, &versions)
+    UpgradePair::from_versions(series, &versions)
 }
 
-fn of(series: &str) -> Option<Release> {
+fn find_release(series: &str) -> Option<DebianRelease> {
     RELEASES
         .into_iter()
         .find(|release| release.series == series)
 }
 
-/// Makes the layers in `place`.
-fn build(release: Release, place: &Path, step: &Step) -> Result<()> {
-    let Release { suite, series, .. } = release;
-    step.note("Debian");
-    let sources = Sources::of_this_machine()?;
-    let tree = Tree::bootstrap(
-        &place.join("tree"),
+/// Builds the layers of `release` in `dir`.
+fn build_layers(release: DebianRelease, dir: &Path, step: &ProgressStep) -> Result<()> {
+    let DebianRelease { suite, series, .. } = release;
+    step.set_detail("Debian");
+    let sources = AptSources::from_host()?;
+    let tree = DebianTree::bootstrap(
+        &dir.join("tree"),
         suite,
-        &[BASE, release.tools].concat(),
+        &[BASE_PACKAGES, release.extra_packages].concat(),
         &sources,
     )?;
-    let (user, id, home) = MYSQL;
+
+    let (user, id, home) = MYSQL_USER;
     tree.add_user(user, id, home)?;
-    let mut found = tree.versions("mariadb-server")?;
-    found.retain(|version| version.series() == series);
-    found.truncate(VERSIONS);
-    found
+    let mut versions = tree.available_versions("mariadb-server")?;
+    versions.retain(|version| version.series() == series);
+    versions.truncate(VERSIONS_PER_SERIES);
+    versions
         .first()
         .with_context(|| format!("The Debian archive has no MariaDB {series} for {suite}."))?;
 
-    step.note("base layer");
-    let mut writer = LayerWriter::create(place.join("base.tar"))?;
+    step.set_detail("base layer");
+    let mut writer = LayerWriter::create(dir.join("base.tar"))?;
     for (name, mode) in [
         ("dev", 0o755),
         ("proc", 0o555),
@@ -278,32 +303,37 @@ fn build(release: Release, place: &Path, step: &Step) -> Result<()> {
         ("run", 0o755),
         ("tmp", 0o1777),
     ] {
-        writer.folder(name, mode, 0)?;
+        writer.add_folder(name, mode, 0)?;
     }
-    let base = whole(tree.path(), NOT_PACKED, &mut writer)?;
-    let mut layers = Layers {
-        base: named(writer.finish()?)?,
+    let base = write_tree(tree.path(), LAYER_EXCLUDED_PATHS, &mut writer)?;
+    let mut layers = ReleaseLayers {
+        base: with_relative_path(writer.finish()?)?,
         versions: Vec::new(),
     };
-    for version in found {
+
+    for version in versions {
         let name = version.upstream().to_owned();
-        step.note(&name);
-        let installed = tree.copy(&place.join(format!("tree-{name}")))?;
-        installed.install(MARIADB, &version)?;
-        let mut writer = LayerWriter::create(place.join(format!("{name}.tar")))?;
-        changes(&base, installed.path(), NOT_PACKED, &mut writer)?;
+        step.set_detail(&name);
+        let installed = tree.copy_to(&dir.join(format!("tree-{name}")))?;
+        installed.install(MARIADB_PACKAGES, &version)?;
+        let mut writer = LayerWriter::create(dir.join(format!("{name}.tar")))?;
+        write_changes(&base, installed.path(), LAYER_EXCLUDED_PATHS, &mut writer)?;
         fs::remove_dir_all(installed.path())?;
-        layers.versions.push((name, named(writer.finish()?)?));
+        layers
+            .versions
+            .push((name, with_relative_path(writer.finish()?)?));
     }
+
     fs::remove_dir_all(tree.path())?;
     Ok(fs::write(
-        place.join(Layers::FILE),
+        dir.join(ReleaseLayers::FILE_NAME),
         serde_json::to_vec_pretty(&layers)?,
     )?)
 }
 
-/// The layer by its file's name alone: the folder it was made in gets another name when it is complete.
-fn named(layer: Layer) -> Result<Layer> {
+/// Reduces the layer's path to its file name, because its folder is renamed when the build is
+/// complete.
+fn with_relative_path(layer: Layer) -> Result<Layer> {
     let name = layer.path.file_name().context("a layer is a file")?;
     Ok(Layer {
         path: name.into(),
@@ -311,10 +341,10 @@ fn named(layer: Layer) -> Result<Layer> {
     })
 }
 
-/// Writes the archive `name` in `place`.
-fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
-    let top = top(&place.join("top.tar"))?;
-    let mut unpacked = vec![top.path.clone()];
+/// Writes the archive `name` in `dir`.
+fn pack_archive(series: &str, layers: ReleaseLayers, dir: &Path, name: &str) -> Result<()> {
+    let top = write_top_layer(&dir.join("top.tar"))?;
+    let mut temporary_layers = vec![top.path.clone()];
     let image = |version: &str, layer: &Layer, names: Vec<String>| Image {
         names,
         layers: vec![layers.base.clone(), layer.clone(), top.clone()],
@@ -326,25 +356,28 @@ fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
         ],
         user: None,
     };
+
     let versions: Vec<String> = layers
         .versions
         .iter()
         .map(|(version, _)| version.clone())
         .collect();
-    let pair = Pair::of(series, &versions).context("a release has a version")?;
+    let pair = UpgradePair::from_versions(series, &versions).context("a release has a version")?;
+
     let mut images = Vec::new();
     for (version, layer) in &layers.versions {
-        let own = format!("{IMAGE}:{version}");
-        let of_series = (*version == pair.newest.version).then(|| pair.newest.image.clone());
+        let version_tag = format!("{IMAGE_REPOSITORY}:{version}");
+        let series_tag = (*version == pair.newest.version).then(|| pair.newest.image.clone());
         images.push(image(
             version,
             layer,
-            [own].into_iter().chain(of_series).collect(),
+            [version_tag].into_iter().chain(series_tag).collect(),
         ));
     }
+
     if let [(version, layer)] = layers.versions.as_slice() {
-        let again = image(version, layer, vec![pair.other.image]);
-        let environment = again
+        let rebuilt = image(version, layer, vec![pair.other.image]);
+        let environment = rebuilt
             .environment
             .iter()
             .cloned()
@@ -352,24 +385,27 @@ fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
             .collect();
         images.push(Image {
             environment,
-            ..again
+            ..rebuilt
         });
     }
-    for flavor in [Flavor::Galera, Flavor::Standalone] {
+
+    for flavor in [BitnamiFlavor::Galera, BitnamiFlavor::Standalone] {
         let newest = images.first().context("a release has a version")?;
-        let imitation = bitnami::build_image(flavor, series, newest, place)?;
-        unpacked.extend(imitation.layers.last().map(|layer| layer.path.clone()));
+        let imitation = bitnami::build_image(flavor, series, newest, dir)?;
+        temporary_layers.extend(imitation.layers.last().map(|layer| layer.path.clone()));
         images.push(imitation);
     }
-    archive::write(&images, &place.join(name))?;
-    unpacked
+
+    archive::write_archive(&images, &dir.join(name))?;
+    temporary_layers
         .iter()
         .try_for_each(|layer| Ok(fs::remove_file(layer)?))
 }
 
-/// The layer that makes MariaDB's packages an image: entry point, configuration, folders to mount on.
-fn top(path: &Path) -> Result<Layer> {
-    let (_, mysql, home) = MYSQL;
+/// Writes the layer that turns MariaDB's packages into an image: entry point, configuration and
+/// mount points.
+fn write_top_layer(path: &Path) -> Result<Layer> {
+    let (_, mysql_uid, home) = MYSQL_USER;
     let mut writer = LayerWriter::create(path)?;
     for folder in [
         "docker-entrypoint-initdb.d",
@@ -377,18 +413,19 @@ fn top(path: &Path) -> Result<Layer> {
         "etc/mysql/conf.d",
         "etc/mysql/mariadb.conf.d",
     ] {
-        writer.folder(folder, 0o755, 0)?;
+        writer.add_folder(folder, 0o755, 0)?;
     }
-    writer.symlink("etc/mysql/my.cnf", "mariadb.cnf")?;
-    for (name, mode, content) in TOP {
-        writer.file(name, mode, content.as_bytes())?;
+
+    writer.add_symlink("etc/mysql/my.cnf", "mariadb.cnf")?;
+    for (name, mode, content) in TOP_LAYER_FILES {
+        writer.add_file(name, mode, content.as_bytes())?;
     }
-    writer.folder("run/mysqld", 0o1777, mysql)?;
+    writer.add_folder("run/mysqld", 0o1777, mysql_uid)?;
     for folder in ["var/cache", "var/log"] {
-        writer.folder(folder, 0o755, 0)?;
+        writer.add_folder(folder, 0o755, 0)?;
     }
-    writer.folder("var/log/mysql", 0o755, mysql)?;
-    writer.folder(home.trim_start_matches('/'), 0o755, mysql)?;
+    writer.add_folder("var/log/mysql", 0o755, mysql_uid)?;
+    writer.add_folder(home.trim_start_matches('/'), 0o755, mysql_uid)?;
     writer.finish()
 }
 
@@ -399,7 +436,7 @@ mod tests {
     #[test]
     fn an_upgrade_goes_between_two_images_whatever_the_archive_has() {
         let pair = |versions: &[&str]| {
-            Pair::of(
+            UpgradePair::from_versions(
                 "10.11",
                 &versions.iter().map(ToString::to_string).collect::<Vec<_>>(),
             )

@@ -15,11 +15,11 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 
 use crate::cache::Cache;
-use crate::progress::Progress;
-pub use mariadb::{Pair, Server};
+use crate::progress::ProgressReporter;
+pub use mariadb::{ServerImage, UpgradePair};
 
 /// The Debian packages that this module's builds need.
-pub const PACKAGES: &[&str] = &[
+pub const BUILD_PACKAGES: &[&str] = &[
     "busybox-static",
     "debian-archive-keyring",
     "gcc",
@@ -27,47 +27,52 @@ pub const PACKAGES: &[&str] = &[
     "mmdebstrap",
 ];
 
-/// The archives of all images, built where they are not in the cache.
+/// Returns the archives of all images, building those that are not cached.
 ///
 /// # Errors
 /// If a program is missing or a build fails.
-pub fn all(cache: &Cache, progress: &Progress) -> Result<Vec<PathBuf>> {
-    let mut archives = vec![small::pause(cache)?, small::busybox(cache)?];
-    // Half of a release's time is waiting for one processor.
-    let made = std::thread::scope(|scope| {
-        let begin = |release| scope.spawn(move || mariadb::archive(release, cache, progress));
+pub fn ensure_all_archives(cache: &Cache, progress: &ProgressReporter) -> Result<Vec<PathBuf>> {
+    let mut archives = vec![
+        small::ensure_pause_image(cache)?,
+        small::ensure_busybox_image(cache)?,
+    ];
+    // Build the releases in parallel: half of each build uses only one core.
+    let results = std::thread::scope(|scope| {
+        let spawn_build =
+            |release| scope.spawn(move || mariadb::ensure_archive(release, cache, progress));
         mariadb::RELEASES
-            .map(begin)
+            .map(spawn_build)
             .map(|thread| thread.join().expect("it has panicked"))
     });
-    for archive in made {
+    for archive in results {
         archives.push(archive?);
     }
-    // Last: it waits for whatever else is built with Go.
-    archives.push(small::coredns(cache, progress)?);
+
+    // CoreDNS comes last, because it waits for any other Go build.
+    archives.push(small::ensure_coredns_image(cache, progress)?);
     Ok(archives)
 }
 
-/// The archive with the image of mariadb-operator, built where it is not in the cache.
+/// Returns the archive with the image of mariadb-operator, building it if it is not cached.
 ///
 /// # Errors
-/// As [`all`].
-pub fn operator(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    small::operator(cache, progress)
+/// If a program is missing or the build fails.
+pub fn ensure_operator_archive(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    small::ensure_operator_image(cache, progress)
 }
 
 /// The archive with the images of a MariaDB series ("11.8") if it has been built.
 #[must_use]
-pub fn mariadb(series: &str, cache: &Cache) -> Option<PathBuf> {
-    mariadb::built(series, cache)
+pub fn cached_mariadb_archive(series: &str, cache: &Cache) -> Option<PathBuf> {
+    mariadb::cached_archive(series, cache)
 }
 
-/// What an upgrade within a MariaDB series ("11.8") goes between.
+/// Returns the two versions between which an upgrade within a MariaDB series ("11.8") is tested.
 ///
 /// # Errors
-/// The images have not been built.
-pub fn pair(series: &str) -> Result<Pair> {
-    mariadb::pair(series, &Cache::open()?).with_context(|| {
+/// If the images have not been built.
+pub fn upgrade_versions(series: &str) -> Result<UpgradePair> {
+    mariadb::cached_upgrade_pair(series, &Cache::open()?).with_context(|| {
         format!("The images of MariaDB {series} are not there; run `cargo bed up`.")
     })
 }

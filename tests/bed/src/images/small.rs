@@ -10,26 +10,28 @@ use super::archive::{self, Image};
 use super::layer::LayerWriter;
 use crate::cache::{Cache, digest};
 use crate::components::{self, tool};
-use crate::progress::Progress;
+use crate::progress::ProgressReporter;
 
-const PAUSE: &str = include_str!("../../images/pause.c");
+const PAUSE_SOURCE: &str = include_str!("../../images/pause.c");
 
-const BUSYBOX: &str = "/bin/busybox";
+const BUSYBOX_PATH: &str = "/bin/busybox";
 
-/// Changed when the code of this file makes another image from the same inputs.
-const RECIPE: &str = "1";
+/// Increment this when the code of this file produces a different image from the same inputs.
+const RECIPE_VERSION: &str = "1";
 
 /// `bed.local/pause:1`: the sandbox of every pod.
-pub fn pause(cache: &Cache) -> Result<PathBuf> {
-    one(cache, "pause", &[PAUSE.as_bytes()], |layer, place| {
-        let (source, program) = (place.join("pause.c"), place.join("pause"));
-        fs::write(&source, PAUSE)?;
+pub fn ensure_pause_image(cache: &Cache) -> Result<PathBuf> {
+    ensure_single_layer_image(cache, "pause", &[PAUSE_SOURCE.as_bytes()], |layer, dir| {
+        let source = dir.join("pause.c");
+        let program = dir.join("pause");
+        fs::write(&source, PAUSE_SOURCE)?;
         let mut compiler = Command::new("cc");
         compiler
             .args(["-static", "-Os", "-s", "-o"])
             .args([&program, &source]);
         tool::run(&mut compiler, "gcc libc6-dev", |_| {})?;
-        layer.file("pause", 0o755, &fs::read(&program)?)?;
+
+        layer.add_file("pause", 0o755, &fs::read(&program)?)?;
         fs::remove_file(source)?;
         fs::remove_file(program)?;
         Ok(Image {
@@ -41,29 +43,31 @@ pub fn pause(cache: &Cache) -> Result<PathBuf> {
 }
 
 /// `bed.local/busybox:1`: a shell and the usual small programs.
-pub fn busybox(cache: &Cache) -> Result<PathBuf> {
+pub fn ensure_busybox_image(cache: &Cache) -> Result<PathBuf> {
     let missing = "The busybox image needs a static /bin/busybox; install it with `apt-get install busybox-static`.";
-    let program = fs::read(BUSYBOX).context(missing)?;
+    let program = fs::read(BUSYBOX_PATH).context(missing)?;
     ensure!(is_static(&program), missing);
-    one(cache, "busybox", &[&program], |layer, _| {
+
+    ensure_single_layer_image(cache, "busybox", &[&program], |layer, _| {
         for (folder, mode) in [
             ("bin", 0o755),
             ("etc", 0o755),
             ("root", 0o700),
             ("tmp", 0o1777),
         ] {
-            layer.folder(folder, mode, 0)?;
+            layer.add_folder(folder, mode, 0)?;
         }
-        layer.file("etc/passwd", 0o644, b"root:x:0:0:root:/root:/bin/sh\n")?;
-        layer.file("etc/group", 0o644, b"root:x:0:\n")?;
-        layer.file("bin/busybox", 0o755, &program)?;
+        layer.add_file("etc/passwd", 0o644, b"root:x:0:0:root:/root:/bin/sh\n")?;
+        layer.add_file("etc/group", 0o644, b"root:x:0:\n")?;
+        layer.add_file("bin/busybox", 0o755, &program)?;
+
         let applets = tool::run(
-            Command::new(BUSYBOX).arg("--list"),
+            Command::new(BUSYBOX_PATH).arg("--list"),
             "busybox-static",
             |_| {},
         )?;
         for applet in applets.lines().filter(|&applet| applet != "busybox") {
-            layer.symlink(&format!("bin/{applet}"), "busybox")?;
+            layer.add_symlink(&format!("bin/{applet}"), "busybox")?;
         }
         Ok(Image {
             command: vec!["sh".into()],
@@ -73,19 +77,19 @@ pub fn busybox(cache: &Cache) -> Result<PathBuf> {
 }
 
 /// `bed.local/coredns:1`: the DNS of the cluster. It runs as root because it binds port 53.
-pub fn coredns(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let program = components::coredns(cache, progress)?;
+pub fn ensure_coredns_image(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    let program = components::ensure_coredns(cache, progress)?;
     // The path in the cache identifies the content of the program.
     let content = program
         .parent()
         .and_then(Path::file_name)
         .unwrap_or(program.as_os_str());
-    one(
+    ensure_single_layer_image(
         cache,
         "coredns",
         &[content.as_encoded_bytes()],
         |layer, _| {
-            layer.file("coredns", 0o755, &fs::read(&program)?)?;
+            layer.add_file("coredns", 0o755, &fs::read(&program)?)?;
             Ok(Image {
                 entrypoint: vec!["/coredns".into()],
                 ..Image::default()
@@ -95,25 +99,25 @@ pub fn coredns(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
 }
 
 /// `bed.local/mariadb-operator:<version>`: the operator, its agent and its init container.
-pub fn operator(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let built = components::operator(cache, progress)?;
+pub fn ensure_operator_image(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
+    let built = components::ensure_operator(cache, progress)?;
     let content = built.file_name().unwrap_or(built.as_os_str());
-    one(
+    ensure_single_layer_image(
         cache,
         "mariadb-operator",
         &[content.as_encoded_bytes()],
         |layer, _| {
-            layer.folder("bin", 0o755, 0)?;
-            layer.folder("tmp", 0o1777, 0)?;
-            layer.file(
+            layer.add_folder("bin", 0o755, 0)?;
+            layer.add_folder("tmp", 0o1777, 0)?;
+            layer.add_file(
                 "bin/mariadb-operator",
                 0o755,
                 &fs::read(built.join("mariadb-operator"))?,
             )?;
-            // It reads versions from tags, also its own.
+            // The operator reads versions from image tags, including its own.
             let names = vec![format!(
                 "bed.local/mariadb-operator:{}",
-                components::OPERATOR
+                components::OPERATOR_VERSION
             )];
             Ok(Image {
                 names,
@@ -125,22 +129,25 @@ pub fn operator(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
     )
 }
 
-/// The archive of `bed.local/<name>:1`, or of the names that `fill` gives it, with one layer, which `fill` writes; it may use the folder it gets.
-fn one(
+/// Returns the archive of a single-layer image, building it if it is not cached. `fill` writes the
+/// layer and may use the folder that it gets as scratch space. The image is named
+/// `bed.local/<name>:1` unless `fill` names it.
+fn ensure_single_layer_image(
     cache: &Cache,
     name: &str,
     inputs: &[&[u8]],
     fill: impl FnOnce(&mut LayerWriter, &Path) -> Result<Image>,
 ) -> Result<PathBuf> {
-    let inputs = [RECIPE.as_bytes(), name.as_bytes()]
+    let inputs = [RECIPE_VERSION.as_bytes(), name.as_bytes()]
         .into_iter()
         .chain(inputs.iter().copied());
     let file = format!("{name}.tar");
-    let place = cache.get("image", &digest(inputs), |place| {
-        let mut layer = LayerWriter::create(place.join("layer.tar"))?;
-        let image = fill(&mut layer, place)?;
+
+    let dir = cache.get_or_build("image", &digest(inputs), |dir| {
+        let mut layer = LayerWriter::create(dir.join("layer.tar"))?;
+        let image = fill(&mut layer, dir)?;
         let layer = layer.finish()?;
-        let unpacked = layer.path.clone();
+        let layer_path = layer.path.clone();
         let mut image = Image {
             layers: vec![layer],
             ..image
@@ -148,18 +155,19 @@ fn one(
         if image.names.is_empty() {
             image.names.push(format!("bed.local/{name}:1"));
         }
-        archive::write(&[image], &place.join(&file))?;
-        Ok(fs::remove_file(unpacked)?)
+
+        archive::write_archive(&[image], &dir.join(&file))?;
+        Ok(fs::remove_file(layer_path)?)
     })?;
-    Ok(place.join(file))
+    Ok(dir.join(file))
 }
 
 /// Whether a 64-bit little-endian ELF program starts without a loader: none of its program headers
 /// is PT_INTERP.
 fn is_static(program: &[u8]) -> bool {
     const PT_INTERP: u64 = 3;
-    let number = |at: usize, size: usize| {
-        let bytes = program.get(at..at + size)?;
+    let read_le_number = |offset: usize, size: usize| {
+        let bytes = program.get(offset..offset + size)?;
         Some(
             bytes
                 .iter()
@@ -167,14 +175,22 @@ fn is_static(program: &[u8]) -> bool {
                 .fold(0, |sum, &byte| sum << 8 | u64::from(byte)),
         )
     };
-    let headers = || Some((number(32, 8)?, number(54, 2)?, number(56, 2)?));
+
+    let headers = || {
+        Some((
+            read_le_number(32, 8)?,
+            read_le_number(54, 2)?,
+            read_le_number(56, 2)?,
+        ))
+    };
     let Some((first, size, count)) = headers() else {
         return false;
     };
+
     program.starts_with(b"\x7fELF")
         && (0..count).all(|i| {
-            let at = usize::try_from(first + i * size).unwrap_or(usize::MAX - 8);
-            number(at, 4).is_some_and(|kind| kind != PT_INTERP)
+            let offset = usize::try_from(first + i * size).unwrap_or(usize::MAX - 8);
+            read_le_number(offset, 4).is_some_and(|kind| kind != PT_INTERP)
         })
 }
 
@@ -187,21 +203,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::at(dir.path());
         let build = |layer: &mut LayerWriter, _: &Path| {
-            layer.file("x", 0o755, b"x")?;
+            layer.add_file("x", 0o755, b"x")?;
             Ok(Image::default())
         };
-        let first = one(&cache, "x", &[b"x"], build).unwrap();
+        let first = ensure_single_layer_image(&cache, "x", &[b"x"], build).unwrap();
         assert!(first.ends_with("x.tar"));
         assert_eq!(fs::read_dir(first.parent().unwrap()).unwrap().count(), 1);
-        let again = one(&cache, "x", &[b"x"], |_, _| panic!("it is there already")).unwrap();
+        let again =
+            ensure_single_layer_image(&cache, "x", &[b"x"], |_, _| panic!("it is there already"))
+                .unwrap();
         assert_eq!(first, again);
     }
 
     #[test]
     fn tells_static_from_dynamic() {
         // Cargo links test programs dynamically (glibc) or not at all (musl).
-        let own = fs::read(std::env::current_exe().unwrap()).unwrap();
-        assert_eq!(is_static(&own), cfg!(target_feature = "crt-static"));
+        let current_exe = fs::read(std::env::current_exe().unwrap()).unwrap();
+        assert_eq!(is_static(&current_exe), cfg!(target_feature = "crt-static"));
         assert!(!is_static(b"#!/bin/sh"));
         let mut program = [0; 64 + 56];
         program[..4].copy_from_slice(b"\x7fELF");

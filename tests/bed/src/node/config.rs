@@ -1,29 +1,31 @@
-//! What the programs of a node read. Paths are those inside the node.
+//! The configuration files of a node's services. Paths are as seen inside the node.
 
 use crate::layout::{DNS_ADDRESS, NodeLayout, POD_CIDR};
 use crate::pki;
 
 /// Where a node keeps its configuration.
-pub(super) const FOLDER: &str = "/var/lib/bed";
+pub(super) const CONFIG_DIR: &str = "/var/lib/bed";
 
 /// The health endpoint of a kubelet, on the loopback of its node.
 pub(super) const KUBELET_HEALTH_PORT: u16 = 10248;
 
-/// The files of [`FOLDER`]: name and content.
-pub(super) fn files(node: &NodeLayout, reserved_memory: u64) -> Vec<(&'static str, String)> {
+/// Renders the files of [`CONFIG_DIR`]: name and content.
+pub(super) fn render_files(node: &NodeLayout, reserved_memory: u64) -> Vec<(&'static str, String)> {
     vec![
         ("resolv.conf", String::new()),
-        ("containerd.toml", containerd(node)),
-        ("cni/10-bed.conflist", cni(node)),
-        ("kubelet.yaml", kubelet(node, reserved_memory)),
-        ("proxy.yaml", proxy(node)),
+        ("containerd.toml", containerd_config(node)),
+        ("cni/10-bed.conflist", cni_config(node)),
+        ("kubelet.yaml", kubelet_config(node, reserved_memory)),
+        ("proxy.yaml", kube_proxy_config(node)),
     ]
 }
 
-fn containerd(node: &NodeLayout) -> String {
-    // Clusters use both runtimes, and an exec behaves differently in them. crun needs less CPU time for the probes.
+fn containerd_config(node: &NodeLayout) -> String {
+    // Clusters use both runtimes, and an exec behaves differently in them. crun needs less CPU time
+    // for the probes.
     let runtime = if node.number() == 3 { "runc" } else { "crun" };
-    // restrict_oom_score_adj: without CAP_SYS_RESOURCE a sandbox cannot be given its score, and would not start.
+    // restrict_oom_score_adj: without CAP_SYS_RESOURCE a sandbox cannot be given its score, and
+    // would not start.
     format!(
         r#"version = 2
 root = "/var/lib/containerd"
@@ -38,7 +40,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
   restrict_oom_score_adj = true
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "/usr/lib/cni"
-    conf_dir = "{FOLDER}/cni"
+    conf_dir = "{CONFIG_DIR}/cni"
   [plugins."io.containerd.grpc.v1.cri".containerd]
     snapshotter = "overlayfs"
     default_runtime_name = "runc"
@@ -51,8 +53,8 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
     )
 }
 
-fn cni(node: &NodeLayout) -> String {
-    // The addresses given out are kept on /run: after a reboot no pod has one.
+fn cni_config(node: &NodeLayout) -> String {
+    // Allocated addresses are kept in /run, so they are forgotten at a reboot.
     let subnet = node.pod_cidr();
     format!(
         r#"{{"cniVersion": "0.4.0", "name": "bed", "plugins": [
@@ -64,11 +66,12 @@ fn cni(node: &NodeLayout) -> String {
     )
 }
 
-fn kubelet(node: &NodeLayout, reserved_memory: u64) -> String {
+fn kubelet_config(node: &NodeLayout, reserved_memory: u64) -> String {
     // Every node sees the whole disk, so no image is ever collected; every node sees the whole
     // memory, so what belongs to the others is reserved. A lease is renewed every quarter of its
     // duration, which must fit into the grace period of the controller-manager (20 s).
-    let (address, certificate) = (node.address(), pki::node_file(node));
+    let address = node.address();
+    let certificate = pki::node_file_stem(node);
     let cgroup = node.cgroup().display().to_string();
     format!(
         "apiVersion: kubelet.config.k8s.io/v1beta1
@@ -77,14 +80,14 @@ address: {address}
 port: 10250
 readOnlyPort: 0
 healthzPort: {KUBELET_HEALTH_PORT}
-authentication: {{anonymous: {{enabled: false}}, webhook: {{enabled: true}}, x509: {{clientCAFile: {FOLDER}/ca.crt}}}}
+authentication: {{anonymous: {{enabled: false}}, webhook: {{enabled: true}}, x509: {{clientCAFile: {CONFIG_DIR}/ca.crt}}}}
 authorization: {{mode: Webhook}}
-tlsCertFile: {FOLDER}/{certificate}.crt
-tlsPrivateKeyFile: {FOLDER}/{certificate}.key
+tlsCertFile: {CONFIG_DIR}/{certificate}.crt
+tlsPrivateKeyFile: {CONFIG_DIR}/{certificate}.key
 rotateCertificates: false
 clusterDNS: [{DNS_ADDRESS}]
 clusterDomain: cluster.local
-resolvConf: {FOLDER}/resolv.conf
+resolvConf: {CONFIG_DIR}/resolv.conf
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 cgroupDriver: cgroupfs
 cgroupRoot: /{cgroup}
@@ -109,15 +112,16 @@ logging: {{verbosity: 1}}
     )
 }
 
-fn proxy(node: &NodeLayout) -> String {
-    // The kernel's limits of connection tracking are read-only outside the first network
-    // namespace: with any other value than 0 kube-proxy would end.
-    let (name, address) = (node.name(), node.address());
+fn kube_proxy_config(node: &NodeLayout) -> String {
+    // The kernel's conntrack limits are read-only outside the initial network namespace, so
+    // kube-proxy would exit with any value other than 0.
+    let name = node.name();
+    let address = node.address();
     format!(
         "apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 mode: iptables
-clientConnection: {{kubeconfig: {FOLDER}/proxy.conf}}
+clientConnection: {{kubeconfig: {CONFIG_DIR}/proxy.conf}}
 clusterCIDR: {POD_CIDR}
 hostnameOverride: {name}
 healthzBindAddress: 127.0.0.1:10256
@@ -138,7 +142,7 @@ mod tests {
     #[test]
     fn each_node_gets_its_own_addresses_and_group() {
         let bed = Layout::new("bed").unwrap();
-        let files = files(&bed.node(2).unwrap(), 1024);
+        let files = render_files(&bed.node(2).unwrap(), 1024);
         let content = |name: &str| {
             let found = files.iter().find(|(file, _)| *file == name);
             found.unwrap().1.clone()

@@ -1,7 +1,7 @@
-//! PID 1 of a node: makes the node's view of the file system, then only collects exit statuses.
+//! PID 1 of a node: sets up the node's view of the file system, then only reaps child processes.
 //!
-//! It runs in PID, mount, UTS, IPC and network namespaces of its own. Killing it is a power cut:
-//! the kernel ends every process and drops every mount of the node.
+//! It runs in its own PID, mount, UTS, IPC and network namespaces. Killing it simulates a power
+//! failure: the kernel ends every process and drops every mount of the node.
 
 use std::ffi::CStr;
 use std::fs;
@@ -14,17 +14,19 @@ use rustix::mount::{
 };
 use rustix::process::{WaitOptions, wait};
 
-use crate::command::{command, output};
+use crate::command::{new_command, run_checked};
 
-/// This file shows the host that the node's file systems are mounted; inside the node's /var/lib.
-pub(super) const READY: &str = "bed/ready";
-/// Where dynamic volumes are kept; inside the node's /var/lib.
-pub(crate) const VOLUMES: &str = "bed-pv";
+/// The file that tells the host that the node's file systems are mounted, relative to the node's
+/// /var/lib.
+pub(super) const READY_FILE: &str = "bed/ready";
+/// The folder of dynamic volumes, relative to the node's /var/lib.
+pub(crate) const VOLUMES_DIR: &str = "bed-pv";
 
-const NONE: Option<&CStr> = None;
+const NO_MOUNT_OPTIONS: Option<&CStr> = None;
 
-/// What a kubelet insists on. It would write these to the host's kernel; it finds them already set.
-const WANTED_BY_KUBELET: [(&str, &str); 6] = [
+/// The sysctls that a kubelet requires. They are faked as already set, or it would write them to
+/// the host's kernel.
+const KUBELET_SYSCTLS: [(&str, &str); 6] = [
     ("vm/overcommit_memory", "1"),
     ("vm/panic_on_oom", "0"),
     ("kernel/panic", "10"),
@@ -38,12 +40,21 @@ const WANTED_BY_KUBELET: [(&str, &str); 6] = [
 /// # Errors
 /// If a mount is refused.
 pub fn run(name: &str, root: &Path) -> Result<()> {
-    let whole = MountPropagationFlags::REC;
-    mount_change("/", MountPropagationFlags::PRIVATE | whole)
+    let recursive = MountPropagationFlags::REC;
+    mount_change("/", MountPropagationFlags::PRIVATE | recursive)
         .context("/ cannot be made private")?;
-    mount("proc", "/proc", "proc", MountFlags::empty(), NONE).context("/proc cannot be mounted")?;
+    mount(
+        "proc",
+        "/proc",
+        "proc",
+        MountFlags::empty(),
+        NO_MOUNT_OPTIONS,
+    )
+    .context("/proc cannot be mounted")?;
     rustix::system::sethostname(name.as_bytes())?;
-    // The state of containers, of pod addresses and of pod networks: gone after a reboot, as it should be.
+
+    // /run holds the state of containers, pod addresses and pod networks, which must not survive a
+    // reboot.
     mount(
         "tmpfs",
         "/run",
@@ -55,17 +66,20 @@ pub fn run(name: &str, root: &Path) -> Result<()> {
     for folder in ["/run/lock", "/run/containerd", "/run/bed"] {
         fs::create_dir_all(folder)?;
     }
-    pretend_settings()?;
+
+    fake_sysctls()?;
     hide_hybrid_cgroups()?;
     // /var/lib last: it hides the node's own folder.
     for folder in ["var/log", "var/lib"] {
         mount_bind(root.join(folder), Path::new("/").join(folder))
             .with_context(|| format!("/{folder} cannot be mounted"))?;
     }
+
     // Pods' mounts must reach the kubelet and the other way round.
-    mount_change("/", MountPropagationFlags::SHARED | whole)?;
-    mount_volumes(&Path::new("/var/lib").join(VOLUMES))?;
-    fs::write(Path::new("/var/lib").join(READY), "")?;
+    mount_change("/", MountPropagationFlags::SHARED | recursive)?;
+    mount_volumes(&Path::new("/var/lib").join(VOLUMES_DIR))?;
+    fs::write(Path::new("/var/lib").join(READY_FILE), "")?;
+
     loop {
         // ECHILD: there is no orphaned process yet.
         if wait(WaitOptions::empty()).is_err() {
@@ -74,32 +88,33 @@ pub fn run(name: &str, root: &Path) -> Result<()> {
     }
 }
 
-fn pretend_settings() -> Result<()> {
-    for (setting, value) in WANTED_BY_KUBELET {
+fn fake_sysctls() -> Result<()> {
+    for (setting, value) in KUBELET_SYSCTLS {
         let real = Path::new("/proc/sys").join(setting);
         if !real.exists() {
             continue;
         }
-        let pretended = Path::new("/run/bed").join(setting.replace('/', "."));
-        fs::write(&pretended, format!("{value}\n"))?;
-        mount_bind(&pretended, &real)
+        let fake = Path::new("/run/bed").join(setting.replace('/', "."));
+        fs::write(&fake, format!("{value}\n"))?;
+        mount_bind(&fake, &real)
             .with_context(|| format!("{} cannot be covered", real.display()))?;
     }
     Ok(())
 }
 
-/// crun refuses a host that has controllers in both versions of cgroups. The kubelet uses only version 1 there.
+/// crun refuses a host that has controllers in both versions of cgroups. The kubelet uses only
+/// version 1 there.
 fn hide_hybrid_cgroups() -> Result<()> {
-    let second = Path::new("/sys/fs/cgroup/unified");
-    if second.join("cgroup.controllers").exists() {
-        unmount(second, UnmountFlags::DETACH)
-            .with_context(|| format!("{} cannot be unmounted", second.display()))?;
+    let v2_mount = Path::new("/sys/fs/cgroup/unified");
+    if v2_mount.join("cgroup.controllers").exists() {
+        unmount(v2_mount, UnmountFlags::DETACH)
+            .with_context(|| format!("{} cannot be unmounted", v2_mount.display()))?;
     }
     Ok(())
 }
 
-/// Volumes with a size of their own must be mounted before the kubelet starts: otherwise a pod would get the empty folder below, without
-/// an error.
+/// Volumes with a size of their own must be mounted before the kubelet starts: otherwise a pod
+/// would get the empty folder below, without an error.
 fn mount_volumes(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     for entry in fs::read_dir(folder)? {
@@ -108,7 +123,9 @@ fn mount_volumes(folder: &Path) -> Result<()> {
             .extension()
             .is_some_and(|extension| extension == "img")
         {
-            output(command(&["mount", "-o", "loop"]).args([&image, &image.with_extension("")]))?;
+            run_checked(
+                new_command(&["mount", "-o", "loop"]).args([&image, &image.with_extension("")]),
+            )?;
         }
     }
     Ok(())

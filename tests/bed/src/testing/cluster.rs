@@ -10,40 +10,44 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use serde_json::{Value, json};
 
-use super::poll::{self, Poller};
-use super::run::{Ended, output, run, wait_until};
-use super::shape::{Kind, NAME, Secrets, Shape, Source, WRITER};
+use super::poll::{self, ApiPoller};
+use super::run::{ProcessOutput, checked_stdout, run_with_timeout, wait_until};
+use super::shape::{
+    CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, ManifestSource, WRITER_USER,
+};
 use crate::Bed;
 
-/// Namespaces of tests carry it: leftovers are found by it.
-pub const LABEL: &str = "bed.local/test";
+/// The label on the namespaces of tests, by which leftovers are found.
+pub const TEST_NAMESPACE_LABEL: &str = "bed.local/test";
 
-const SOON: Duration = Duration::from_secs(30);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A MariaDB cluster under test, in its own namespace of the bed.
 #[derive(Clone)]
-pub struct Cluster {
+pub struct TestCluster {
     pub bed: Bed,
     pub namespace: String,
-    pub shape: Shape,
-    pub secrets: Secrets,
-    poller: Poller,
+    pub shape: ClusterShape,
+    pub secrets: ClusterPasswords,
+    poller: ApiPoller,
 }
 
 /// One pod, as the API server knew it at one moment.
 #[derive(Clone, Debug)]
-pub struct Pod {
+pub struct PodInfo {
     pub name: String,
     pub uid: String,
     pub phase: String,
-    pub ready: bool,
+    pub is_ready: bool,
     pub restarts: u64,
     node: Option<String>,
     ip: Option<String>,
-    /// `waiting: CrashLoopBackOff`, `running`, `terminated: Error`.
-    pub container: String,
+    /// The state of the server's container, such as `waiting: CrashLoopBackOff`, `running` or
+    /// `terminated: Error`.
+    pub container_state: String,
 }
 
-impl Pod {
+impl PodInfo {
     /// # Errors
     /// It is on no node yet.
     pub fn node(&self) -> Result<&str> {
@@ -60,8 +64,8 @@ impl Pod {
             .with_context(|| format!("pod {} has no address", self.name))
     }
 
-    /// `container`: the one that runs the server.
-    fn from(object: &Value, container: &str) -> Self {
+    /// Parses a pod object; `container` names the container that runs the server.
+    fn from_json(object: &Value, container: &str) -> Self {
         let text = |path: &str| {
             object
                 .pointer(path)
@@ -78,16 +82,17 @@ impl Pod {
         let state = status["state"]
             .as_object()
             .and_then(|state| state.iter().next());
+
         Self {
             name: text("/metadata/name").unwrap_or_default(),
             uid: text("/metadata/uid").unwrap_or_default(),
             phase: text("/status/phase").unwrap_or_default(),
-            ready: status["ready"] == json!(true),
+            is_ready: status["ready"] == json!(true),
             restarts: status["restartCount"].as_u64().unwrap_or_default(),
             node: text("/spec/nodeName"),
             ip: text("/status/podIP"),
-            container: match state {
-                Some((kind, more)) => match more["reason"].as_str() {
+            container_state: match state {
+                Some((kind, details)) => match details["reason"].as_str() {
                     Some(reason) => format!("{kind}: {reason}"),
                     None => kind.clone(),
                 },
@@ -97,26 +102,27 @@ impl Pod {
     }
 }
 
-impl Cluster {
-    /// Makes a namespace with a cluster of this shape, and does not wait for it.
+impl TestCluster {
+    /// Creates a namespace with a cluster of this shape, without waiting for it.
     ///
     /// # Errors
     /// The API server refuses an object.
-    pub fn create(bed: &Bed, shape: Shape) -> Result<Self> {
-        let secrets = Secrets {
-            root: random("root", 16)?,
-            writer: random("writer", 16)?,
-            replication: random("replication", 16)?,
+    pub fn create(bed: &Bed, shape: ClusterShape) -> Result<Self> {
+        let secrets = ClusterPasswords {
+            root: random_name("root", 16)?,
+            writer: random_name("writer", 16)?,
+            replication: random_name("replication", 16)?,
         };
-        let namespace = random(&shape.name().replace('_', "-"), 6)?;
+        let namespace = random_name(&shape.name().replace('_', "-"), 6)?;
         let cluster = Self {
             bed: bed.clone(),
             namespace,
             shape,
             secrets,
-            poller: Poller::new(bed, SOON)?,
+            poller: ApiPoller::new(bed, COMMAND_TIMEOUT)?,
         };
-        let label = json!({LABEL: "yes"});
+
+        let label = json!({TEST_NAMESPACE_LABEL: "yes"});
         let mut items = vec![
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": cluster.namespace, "labels": label}}),
         ];
@@ -125,11 +131,11 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The same cluster after it was scaled to this size.
+    /// Returns a handle to this cluster for use after it was scaled to `members`.
     #[must_use]
     pub fn with_members(&self, members: u32) -> Self {
         Self {
-            shape: Shape {
+            shape: ClusterShape {
                 members,
                 ..self.shape.clone()
             },
@@ -137,15 +143,18 @@ impl Cluster {
         }
     }
 
-    /// Waits until a new cluster is healthy; makes the primary of a replication set writable, as its administrator would.
+    /// Waits until a new cluster is healthy; makes the primary of a replication set writable, as
+    /// its administrator would.
     ///
     /// # Errors
-    /// It is not healthy within `limit`.
-    pub fn settle(&self, limit: Duration) -> Result<Duration> {
-        if self.shape.kind == Kind::Replication && self.shape.source != Source::Operator {
-            wait_until("the primary is open", limit, || self.open(0))?;
+    /// It is not healthy within `timeout`.
+    pub fn finish_startup(&self, timeout: Duration) -> Result<Duration> {
+        if self.shape.kind == ClusterKind::Replication
+            && self.shape.source != ManifestSource::Operator
+        {
+            wait_until("the primary is open", timeout, || self.make_writable(0))?;
         }
-        self.wait_healthy(limit)
+        self.wait_healthy(timeout)
     }
 
     /// Applies objects in the cluster's namespace, in this order.
@@ -157,46 +166,47 @@ impl Cluster {
         let apply = self
             .bed
             .kubectl(&["-n", &self.namespace, "apply", "-f", "-"]);
-        output(apply, &list.to_string(), SOON).map(drop)
+        checked_stdout(apply, &list.to_string(), COMMAND_TIMEOUT).map(drop)
     }
 
-    /// `kubectl` in the cluster's namespace.
+    /// Runs `kubectl` in the cluster's namespace and returns its stdout.
     ///
     /// # Errors
-    /// It ends with another code than 0.
+    /// It exits with a code other than 0.
     pub fn kubectl(&self, args: &[&str]) -> Result<String> {
-        output(
+        checked_stdout(
             self.bed.kubectl(&[&["-n", &self.namespace], args].concat()),
             "",
-            SOON,
+            COMMAND_TIMEOUT,
         )
     }
 
-    /// An object as JSON.
+    /// Gets an object or list, such as `sts/db`, as JSON.
     ///
     /// # Errors
-    /// It is not there.
-    pub fn get(&self, what: &str) -> Result<Value> {
-        let text = match poll::path(&self.namespace, what) {
+    /// It does not exist.
+    pub fn get_object(&self, resource: &str) -> Result<Value> {
+        let text = match poll::api_path(&self.namespace, resource) {
             Some(path) => self.poller.get(&path),
-            None => self.kubectl(&["get", what, "-o", "json"]),
+            None => self.kubectl(&["get", resource, "-o", "json"]),
         };
         Ok(serde_json::from_str(&text?)?)
     }
 
-    /// All pods of the set, by ordinal.
+    /// All pods of the StatefulSet, ordered by ordinal.
     ///
     /// # Errors
-    /// The API server does not say.
-    pub fn pods(&self) -> Result<Vec<Pod>> {
-        let list = self.get("pods")?;
-        // Labels also find the pods of Jobs.
-        let of_set = |pod: &&Value| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet";
+    /// The API server does not respond.
+    pub fn pods(&self) -> Result<Vec<PodInfo>> {
+        let list = self.get_object("pods")?;
+        // Filter by owner, because the labels also match the pods of Jobs.
+        let is_owned_by_set =
+            |pod: &&Value| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet";
         let container = self.shape.layout().container;
-        let all = list["items"].as_array().into_iter().flatten();
-        let mut pods: Vec<_> = all
-            .filter(of_set)
-            .map(|pod| Pod::from(pod, container))
+        let items = list["items"].as_array().into_iter().flatten();
+        let mut pods: Vec<_> = items
+            .filter(is_owned_by_set)
+            .map(|pod| PodInfo::from_json(pod, container))
             .collect();
         pods.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(pods)
@@ -204,43 +214,44 @@ impl Cluster {
 
     /// # Errors
     /// There is no such pod.
-    pub fn pod(&self, ordinal: u32) -> Result<Pod> {
-        self.pod_named(&format!("{NAME}-{ordinal}"))
+    pub fn pod(&self, ordinal: u32) -> Result<PodInfo> {
+        self.pod_named(&format!("{CLUSTER_NAME}-{ordinal}"))
     }
 
-    /// A pod with the containers of the set that need not belong to it.
+    /// Gets a pod by name. It must have the StatefulSet's containers but need not belong to it.
     ///
     /// # Errors
     /// There is no such pod.
-    pub fn pod_named(&self, name: &str) -> Result<Pod> {
-        Ok(Pod::from(
-            &self.get(&format!("pod/{name}"))?,
+    pub fn pod_named(&self, name: &str) -> Result<PodInfo> {
+        Ok(PodInfo::from_json(
+            &self.get_object(&format!("pod/{name}"))?,
             self.shape.layout().container,
         ))
     }
 
-    /// Runs SQL in the pod as root through its socket, as `kubectl exec` does it; returns tab-separated rows.
+    /// Runs SQL in the pod as root through its socket, as `kubectl exec` does it; returns
+    /// tab-separated rows.
     ///
     /// # Errors
     /// The server or the exec fails.
     pub fn sql(&self, ordinal: u32, sql: &str) -> Result<String> {
-        // The password goes ahead of the SQL: some shapes have none in the environment.
+        // The password is sent before the SQL, because some shapes have none in the environment.
         let client = "IFS= read -r MYSQL_PWD; export MYSQL_PWD; exec mariadb -uroot -N -B --raw --connect-timeout=3";
-        let ended = self.exec(ordinal, client, &format!("{}\n{sql}", self.secrets.root))?;
+        let result = self.exec(ordinal, client, &format!("{}\n{sql}", self.secrets.root))?;
         ensure!(
-            ended.is_success(),
-            "{NAME}-{ordinal} refuses `{sql}`: {}",
-            ended.stderr.trim()
+            result.is_success(),
+            "{CLUSTER_NAME}-{ordinal} refuses `{sql}`: {}",
+            result.stderr.trim()
         );
-        Ok(ended.stdout.trim_end().to_owned())
+        Ok(result.stdout.trim_end().to_owned())
     }
 
     /// Runs a shell script in the database container.
     ///
     /// # Errors
     /// It is not done within a minute.
-    pub fn exec(&self, ordinal: u32, script: &str, stdin: &str) -> Result<Ended> {
-        let pod = format!("{NAME}-{ordinal}");
+    pub fn exec(&self, ordinal: u32, script: &str, stdin: &str) -> Result<ProcessOutput> {
+        let pod = format!("{CLUSTER_NAME}-{ordinal}");
         let args = [
             "-n",
             &self.namespace,
@@ -254,14 +265,14 @@ impl Cluster {
             "-c",
             script,
         ];
-        run(self.bed.kubectl(&args), stdin, 2 * SOON)
+        run_with_timeout(self.bed.kubectl(&args), stdin, 2 * COMMAND_TIMEOUT)
     }
 
     /// A connection over TCP directly to the pod, as root: fast, and independent of the API server.
     ///
     /// # Errors
     /// The server does not respond within 2 s.
-    pub fn connect(&self, pod: &Pod) -> Result<Conn> {
+    pub fn connect(&self, pod: &PodInfo) -> Result<Conn> {
         self.connect_as(
             (pod.address()?, self.shape.layout().port),
             "root",
@@ -269,44 +280,44 @@ impl Cluster {
         )
     }
 
-    /// As [`Self::connect`], as the account of the writers.
+    /// Connects over TCP directly to the pod, with the account of the writers.
     ///
     /// # Errors
-    /// As [`Self::connect`].
-    pub fn connect_writer(&self, pod: &Pod) -> Result<Conn> {
+    /// The server does not respond within 2 s.
+    pub fn connect_writer(&self, pod: &PodInfo) -> Result<Conn> {
         self.connect_writer_at(pod.address()?, self.shape.layout().port)
     }
 
     /// # Errors
     /// No server responds there.
     pub fn connect_writer_at(&self, address: &str, port: u16) -> Result<Conn> {
-        self.connect_as((address, port), WRITER, &self.secrets.writer)
+        self.connect_as((address, port), WRITER_USER, &self.secrets.writer)
     }
 
     fn connect_as(&self, (address, port): (&str, u16), user: &str, password: &str) -> Result<Conn> {
-        let limit = Some(Duration::from_secs(2));
+        let timeout = Some(Duration::from_secs(2));
         let options = OptsBuilder::new()
             .ip_or_hostname(Some(address))
             .tcp_port(port)
             .user(Some(user))
             .pass(Some(password))
             .prefer_socket(false)
-            .tcp_connect_timeout(limit)
+            .tcp_connect_timeout(timeout)
             .read_timeout(Some(Duration::from_secs(10)))
-            .write_timeout(limit);
+            .write_timeout(timeout);
         Conn::new(options).with_context(|| format!("the server at {address} cannot be asked"))
     }
 
     /// Waits until two checks in a row, by SQL on every member and by Kubernetes, find no problem.
     ///
     /// # Errors
-    /// The cluster is not healthy within `limit`; the error names the last problem.
-    pub fn wait_healthy(&self, limit: Duration) -> Result<Duration> {
-        wait_until(&format!("{} is healthy", self.namespace), limit, || {
-            let first = self.look();
-            // Also after a failed check: a cluster that starts needs the CPU time.
+    /// The cluster is not healthy within `timeout`; the error names the last problem.
+    pub fn wait_healthy(&self, timeout: Duration) -> Result<Duration> {
+        wait_until(&format!("{} is healthy", self.namespace), timeout, || {
+            let first = self.check_health();
+            // Sleep after a failed check too: a starting cluster needs the CPU time.
             std::thread::sleep(Duration::from_millis(700));
-            first.and_then(|()| self.look())
+            first.and_then(|()| self.check_health())
         })
     }
 
@@ -314,7 +325,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The first problem.
-    pub fn look(&self) -> Result<()> {
+    pub fn check_health(&self) -> Result<()> {
         let pods = self.pods()?;
         ensure!(
             pods.len() == self.shape.members as usize,
@@ -322,58 +333,66 @@ impl Cluster {
             pods.len(),
             self.shape.members
         );
-        if let Some(pod) = pods.iter().find(|pod| !pod.ready) {
+        if let Some(pod) = pods.iter().find(|pod| !pod.is_ready) {
             bail!(
                 "pod {} is not ready ({}, {})",
                 pod.name,
                 pod.phase,
-                pod.container
+                pod.container_state
             );
         }
+
         match self.shape.kind {
-            Kind::Galera => self.look_galera(&pods),
-            Kind::Replication => self.look_replication(&pods),
-            // By the socket: one of them requires TLS otherwise.
-            Kind::Single | Kind::Independent => self
+            ClusterKind::Galera => self.check_galera(&pods),
+            ClusterKind::Replication => self.check_replication(&pods),
+            // Use the socket, because one of these shapes requires TLS on TCP.
+            ClusterKind::Single | ClusterKind::Independent => self
                 .shape
                 .ordinals()
                 .try_for_each(|ordinal| self.sql(ordinal, "DO 1").map(drop)),
         }?;
-        if self.shape.source == Source::Operator {
-            self.look_operator()
+
+        if self.shape.source == ManifestSource::Operator {
+            self.check_operator()
         } else {
             Ok(())
         }
     }
 
-    /// All conditions of the operator's object are True.
-    fn look_operator(&self) -> Result<()> {
-        let object = self.get(&self.shape.target())?;
+    /// Checks that all conditions of the operator's object are True.
+    fn check_operator(&self) -> Result<()> {
+        let object = self.get_object(&self.shape.target())?;
         let conditions = || {
             object["status"]["conditions"]
                 .as_array()
                 .into_iter()
                 .flatten()
         };
+
         ensure!(
-            conditions().any(|one| one["type"] == "Ready"),
+            conditions().any(|condition| condition["type"] == "Ready"),
             "the operator has not reported a condition yet"
         );
-        let doubts: Vec<_> = conditions()
-            .filter(|one| one["status"] != "True")
-            .map(|one| &one["message"])
+        let problems: Vec<_> = conditions()
+            .filter(|condition| condition["status"] != "True")
+            .map(|condition| &condition["message"])
             .collect();
-        ensure!(doubts.is_empty(), "the operator reports {doubts:?}");
+        ensure!(problems.is_empty(), "the operator reports {problems:?}");
         Ok(())
     }
 
-    fn look_galera(&self, pods: &[Pod]) -> Result<()> {
+    fn check_galera(&self, pods: &[PodInfo]) -> Result<()> {
         let mut views = Vec::new();
         for pod in pods {
-            let view = Wsrep::of(&mut self.connect(pod)?)?;
-            ensure!(view.is_well(self.shape.members), "{}: {view:?}", pod.name);
+            let view = WsrepStatus::query(&mut self.connect(pod)?)?;
+            ensure!(
+                view.is_healthy(self.shape.members),
+                "{}: {view:?}",
+                pod.name
+            );
             views.push((view.state_uuid, view.members));
         }
+
         views.dedup();
         ensure!(
             views.len() == 1,
@@ -382,7 +401,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn look_replication(&self, pods: &[Pod]) -> Result<()> {
+    fn check_replication(&self, pods: &[PodInfo]) -> Result<()> {
         let mut writable = Vec::new();
         for pod in pods {
             let mut server = self.connect(pod)?;
@@ -391,12 +410,14 @@ impl Cluster {
             }
             let replica: Option<mysql::Row> = server.query_first("SHOW ALL SLAVES STATUS")?;
             let Some(row) = replica else { continue };
+
             let text = |column: &str| {
                 row.get_opt::<String, _>(column)
                     .and_then(Result::ok)
                     .unwrap_or_default()
             };
-            let (io, sql) = (text("Slave_IO_Running"), text("Slave_SQL_Running"));
+            let io = text("Slave_IO_Running");
+            let sql = text("Slave_SQL_Running");
             ensure!(
                 (io.as_str(), sql.as_str()) == ("Yes", "Yes"),
                 "{}: io {io}, sql {sql}, {}{}",
@@ -406,15 +427,17 @@ impl Cluster {
             );
             ensure!(text("Seconds_Behind_Master") == "0", "{} lags", pod.name);
         }
+
         ensure!(writable.len() == 1, "writable: {writable:?}");
         Ok(())
     }
 
-    /// The host that a server replicates from; `None`: it is no replica. [`Self::look`] checks whether its threads run.
+    /// The host that a server replicates from, or `None` if it is not a replica.
+    /// [`Self::check_health`] checks whether its threads run.
     ///
     /// # Errors
     /// The server does not respond.
-    pub fn source_of(&self, ordinal: u32) -> Result<Option<String>> {
+    pub fn replication_source(&self, ordinal: u32) -> Result<Option<String>> {
         let row: Option<mysql::Row> = self
             .connect(&self.pod(ordinal)?)?
             .query_first("SHOW ALL SLAVES STATUS")?;
@@ -428,7 +451,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The server refuses.
-    pub fn open(&self, ordinal: u32) -> Result<()> {
+    pub fn make_writable(&self, ordinal: u32) -> Result<()> {
         Ok(self
             .connect(&self.pod(ordinal)?)?
             .query_drop("SET GLOBAL read_only=0")?)
@@ -438,15 +461,15 @@ impl Cluster {
     ///
     /// # Errors
     /// It has no volume yet.
-    pub fn volume(&self, ordinal: u32) -> Result<PathBuf> {
-        let claim = self.get(&format!(
-            "pvc/{}-{NAME}-{ordinal}",
-            self.shape.layout().claim
+    pub fn volume_path(&self, ordinal: u32) -> Result<PathBuf> {
+        let claim = self.get_object(&format!(
+            "pvc/{}-{CLUSTER_NAME}-{ordinal}",
+            self.shape.layout().claim_name
         ))?;
         let volume = claim["spec"]["volumeName"]
             .as_str()
             .context("the claim is not bound")?;
-        let volume = self.get(&format!("pv/{volume}"))?;
+        let volume = self.get_object(&format!("pv/{volume}"))?;
         Ok(PathBuf::from(
             volume["spec"]["local"]["path"]
                 .as_str()
@@ -454,7 +477,7 @@ impl Cluster {
         ))
     }
 
-    /// Deletes the namespace without waiting for its end.
+    /// Deletes the namespace without waiting until it is gone.
     ///
     /// # Errors
     /// The API server refuses.
@@ -469,34 +492,36 @@ impl Cluster {
 /// # Errors
 /// They are not gone within two minutes.
 pub fn delete_leftovers(bed: &Bed) -> Result<()> {
-    release_pods(bed)?;
+    remove_pod_finalizers(bed)?;
     let delete = bed.kubectl(&[
         "delete",
         "namespace",
         "-l",
-        &format!("{LABEL}=yes"),
+        &format!("{TEST_NAMESPACE_LABEL}=yes"),
         "--timeout=120s",
     ]);
-    output(delete, "", Duration::from_secs(130)).map(drop)
+    checked_stdout(delete, "", Duration::from_secs(130)).map(drop)
 }
 
-/// Removes the finalizer that a killed `rebuild` has left on a pod: its namespace could not be deleted.
-fn release_pods(bed: &Bed) -> Result<()> {
-    let pods: Value = serde_json::from_str(&output(
+/// Removes the finalizer that a killed `rebuild` left on a pod, which would block the deletion of
+/// its namespace.
+fn remove_pod_finalizers(bed: &Bed) -> Result<()> {
+    let pods: Value = serde_json::from_str(&checked_stdout(
         bed.kubectl(&["get", "pods", "-A", "-o", "json"]),
         "",
-        SOON,
+        COMMAND_TIMEOUT,
     )?)?;
-    let is_held = |pod: &&Value| {
+    let has_finalizer = |pod: &&Value| {
         pod["metadata"]["finalizers"]
             .as_array()
-            .is_some_and(|all| all.contains(&json!("kubectl-mariadb/parked")))
+            .is_some_and(|finalizers| finalizers.contains(&json!("kubectl-mariadb/parked")))
     };
+
     for pod in pods["items"]
         .as_array()
         .into_iter()
         .flatten()
-        .filter(is_held)
+        .filter(has_finalizer)
     {
         let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
         let change = r#"{"metadata":{"finalizers":null}}"#;
@@ -510,31 +535,31 @@ fn release_pods(bed: &Bed) -> Result<()> {
             "-p",
             change,
         ];
-        output(bed.kubectl(&patch), "", SOON)?;
+        checked_stdout(bed.kubectl(&patch), "", COMMAND_TIMEOUT)?;
     }
     Ok(())
 }
 
 /// The state of the cluster, as one Galera server reports it.
 #[derive(Clone, Debug)]
-pub struct Wsrep {
-    /// `Primary`, `non-Primary` or `Disconnected`.
-    pub status: String,
-    /// `Synced`, `Joining: receiving State Transfer`, …
-    pub state: String,
-    pub ready: bool,
-    pub size: u32,
+pub struct WsrepStatus {
+    /// `wsrep_cluster_status`: `Primary`, `non-Primary` or `Disconnected`.
+    pub cluster_status: String,
+    /// `wsrep_local_state_comment`: `Synced`, `Joining: receiving State Transfer`, …
+    pub local_state: String,
+    pub is_ready: bool,
+    pub cluster_size: u32,
     pub state_uuid: String,
     pub last_committed: i64,
-    /// Names of the last primary component's members, sorted. Not `wsrep_incoming_addresses`: on a member that joined while
-    /// another one did, that list may lack an address for good.
+    /// Names of the last primary component's members, sorted. Not `wsrep_incoming_addresses`: on a
+    /// member that joined while another one did, that list may lack an address for good.
     pub members: Vec<String>,
 }
 
-impl Wsrep {
+impl WsrepStatus {
     /// # Errors
     /// The server does not respond.
-    pub fn of(server: &mut Conn) -> Result<Self> {
+    pub fn query(server: &mut Conn) -> Result<Self> {
         let rows: Vec<(String, String)> = server.query("SHOW GLOBAL STATUS LIKE 'wsrep%'")?;
         let members =
             server.query("SELECT node_name FROM mysql.wsrep_cluster_members ORDER BY 1")?;
@@ -548,28 +573,28 @@ impl Wsrep {
                 .map_or("", |(_, value)| value.as_str())
         };
         Self {
-            status: value("wsrep_cluster_status").to_owned(),
-            state: value("wsrep_local_state_comment").to_owned(),
-            ready: value("wsrep_ready") == "ON",
-            size: value("wsrep_cluster_size").parse().unwrap_or_default(),
+            cluster_status: value("wsrep_cluster_status").to_owned(),
+            local_state: value("wsrep_local_state_comment").to_owned(),
+            is_ready: value("wsrep_ready") == "ON",
+            cluster_size: value("wsrep_cluster_size").parse().unwrap_or_default(),
             state_uuid: value("wsrep_cluster_state_uuid").to_owned(),
             last_committed: value("wsrep_last_committed").parse().unwrap_or(-1),
             members,
         }
     }
 
-    fn is_well(&self, members: u32) -> bool {
-        self.status == "Primary"
-            && self.state == "Synced"
-            && self.ready
-            && self.size == members
+    fn is_healthy(&self, members: u32) -> bool {
+        self.cluster_status == "Primary"
+            && self.local_state == "Synced"
+            && self.is_ready
+            && self.cluster_size == members
             && self.members.len() == members as usize
             && !self.state_uuid.starts_with("00000000-")
     }
 }
 
-/// `prefix-` and random hexadecimal digits.
-fn random(prefix: &str, digits: usize) -> Result<String> {
+/// Returns `prefix-` followed by random hexadecimal digits.
+fn random_name(prefix: &str, digits: usize) -> Result<String> {
     let mut bytes = [0_u8; 8];
     File::open("/dev/urandom")
         .and_then(|mut source| source.read_exact(&mut bytes))
@@ -591,9 +616,13 @@ mod tests {
                 {"name": "mariadb", "ready": false, "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
             ]},
         });
-        let pod = Pod::from(&object, "mariadb");
+        let pod = PodInfo::from_json(&object, "mariadb");
         assert_eq!(
-            (pod.container.as_str(), pod.restarts, pod.node().unwrap()),
+            (
+                pod.container_state.as_str(),
+                pod.restarts,
+                pod.node().unwrap()
+            ),
             ("waiting: CrashLoopBackOff", 4, "n2")
         );
         assert_eq!(
@@ -614,10 +643,10 @@ mod tests {
             ]
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
         };
-        let well = |uuid: &str| {
-            Wsrep::from_rows(&rows(uuid), vec!["db-0".into(), "db-1".into()]).is_well(2)
+        let is_healthy = |uuid: &str| {
+            WsrepStatus::from_rows(&rows(uuid), vec!["db-0".into(), "db-1".into()]).is_healthy(2)
         };
-        assert!(well("6b1f0000-0000-11f1-0000-000000000000"));
-        assert!(!well("00000000-0000-0000-0000-000000000000"));
+        assert!(is_healthy("6b1f0000-0000-11f1-0000-000000000000"));
+        assert!(!is_healthy("00000000-0000-0000-0000-000000000000"));
     }
 }

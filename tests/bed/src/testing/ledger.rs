@@ -1,6 +1,8 @@
-//! Faults are recorded before they are done, so that the next run can undo them: a test can be killed at any moment.
+//! Faults are recorded before they are injected, so that the next run can undo them: a test can be
+//! killed at any moment.
 //!
-//! One JSON line per entry: `{"id":…,"fault":{…}}` before the fault, `{"id":…,"undone":true}` after its undoing.
+//! One JSON line per entry: `{"id":…,"fault":{…}}` before the fault, and `{"id":…,"undone":true}`
+//! after it was undone.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::process::Process;
 
-/// What was done to the bed, with all that its undoing needs: another process must be able to do it.
+/// A fault injected into the bed, with everything that another process needs to undo it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fault {
@@ -26,35 +28,38 @@ pub enum Fault {
         pod: String,
         processes: Vec<Process>,
     },
-    /// Pods were deleted: their set makes new ones.
+    /// Pods were deleted; their StatefulSet recreates them.
     PodsDeleted { pods: Vec<String> },
-    /// The machine lost its power.
+    /// The node was powered off.
     PoweredOff { node: String },
     /// The network cable was pulled, both ways.
     Unplugged { node: String },
     /// Packets are dropped by these rules, each an argument list of `iptables` after `-I`.
-    Dropping {
+    #[serde(rename = "dropping")]
+    PacketsDropped {
         node: String,
         rules: Vec<Vec<String>>,
     },
     /// The node's link is slow, both ways.
-    Slowed { node: String },
-    /// A file that takes the room of a volume; the path is one on the node.
-    Filled { node: String, path: PathBuf },
+    #[serde(rename = "slowed")]
+    LinkThrottled { node: String },
+    /// A ballast file fills a volume; `path` is as seen on the node.
+    #[serde(rename = "filled")]
+    VolumeFilled { node: String, path: PathBuf },
     /// The API server does not run.
     ApiServerDown,
 }
 
 impl Fault {
-    /// The node it was done to.
+    /// The node that the fault affects, if it is a node fault.
     #[must_use]
     pub fn node(&self) -> Option<&str> {
         match self {
             Self::PoweredOff { node }
             | Self::Unplugged { node }
-            | Self::Dropping { node, .. }
-            | Self::Slowed { node }
-            | Self::Filled { node, .. } => Some(node),
+            | Self::PacketsDropped { node, .. }
+            | Self::LinkThrottled { node }
+            | Self::VolumeFilled { node, .. } => Some(node),
             Self::Killed { .. }
             | Self::Paused { .. }
             | Self::PodsDeleted { .. }
@@ -64,21 +69,22 @@ impl Fault {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Line {
+struct LedgerEntry {
     id: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     fault: Option<Fault>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    undone: bool,
+    #[serde(rename = "undone")]
+    is_undone: bool,
 }
 
-/// The file; any number of processes may hold it open.
+/// The file in which faults are recorded. Any number of processes may use it at once.
 #[derive(Clone, Debug)]
-pub struct Ledger {
+pub struct FaultLedger {
     path: PathBuf,
 }
 
-impl Ledger {
+impl FaultLedger {
     /// The ledger of a bed with this state directory.
     #[must_use]
     pub fn at(state: &Path) -> Self {
@@ -87,26 +93,27 @@ impl Ledger {
         }
     }
 
-    /// The exclusive lock for faults, which one test run at a time holds until it drops the file; `None`: another run has it.
+    /// Tries to take the exclusive lock for injecting faults, which is held until the file is
+    /// dropped. Returns `None` if another test run holds it.
     ///
     /// # Errors
     /// The lock's file cannot be made.
-    pub fn claim(&self) -> Result<Option<File>> {
+    pub fn try_lock(&self) -> Result<Option<File>> {
         let path = self.path.with_file_name("testing.lock");
         let lock =
             File::create(&path).with_context(|| format!("{} cannot be made", path.display()))?;
         Ok(lock.try_lock().is_ok().then_some(lock))
     }
 
-    /// Writes `fault` to the disk, and returns its id.
+    /// Records `fault` on disk and returns its ID.
     ///
     /// # Errors
-    /// The file cannot be written: the fault must not be done then.
-    pub fn begin(&self, fault: &Fault) -> Result<u64> {
-        self.append(|id| Line {
+    /// The file cannot be written; the fault must not be injected then.
+    pub fn record_fault(&self, fault: &Fault) -> Result<u64> {
+        self.append(|id| LedgerEntry {
             id,
             fault: Some(fault.clone()),
-            undone: false,
+            is_undone: false,
         })
     }
 
@@ -114,44 +121,46 @@ impl Ledger {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn end(&self, undone: u64) -> Result<()> {
-        self.append(|_| Line {
-            id: undone,
+    pub fn record_undone(&self, fault_id: u64) -> Result<()> {
+        self.append(|_| LedgerEntry {
+            id: fault_id,
             fault: None,
-            undone: true,
+            is_undone: true,
         })
         .map(drop)
     }
 
-    /// Faults that were not undone, the newest first: the order in which to undo them.
+    /// The faults that were not undone, newest first, which is the order in which to undo them. A
+    /// line that a crash truncated is skipped: its fault was never injected.
     ///
     /// # Errors
-    /// The file cannot be read. A line that a crash truncated is skipped: its fault was never done.
-    pub fn open_entries(&self) -> Result<Vec<(u64, Fault)>> {
+    /// The file cannot be read.
+    pub fn active_faults(&self) -> Result<Vec<(u64, Fault)>> {
         let text = match std::fs::read_to_string(&self.path) {
             Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             read => {
                 read.with_context(|| format!("the ledger {} cannot be read", self.path.display()))?
             }
         };
-        let mut open = BTreeMap::new();
+
+        let mut active = BTreeMap::new();
         for line in text
             .lines()
-            .filter_map(|line| serde_json::from_str::<Line>(line).ok())
+            .filter_map(|line| serde_json::from_str::<LedgerEntry>(line).ok())
         {
             match line.fault {
-                Some(fault) => open.insert(line.id, fault),
-                None => open.remove(&line.id),
+                Some(fault) => active.insert(line.id, fault),
+                None => active.remove(&line.id),
             };
         }
-        Ok(open.into_iter().rev().collect())
+        Ok(active.into_iter().rev().collect())
     }
 
-    /// Forgets everything: for a bed that is taken down with all its faults.
+    /// Deletes the ledger, for a bed that is taken down with all its faults.
     ///
     /// # Errors
     /// The file is there and cannot be removed.
-    pub fn forget(&self) -> Result<()> {
+    pub fn clear(&self) -> Result<()> {
         match std::fs::remove_file(&self.path) {
             Err(why) if why.kind() != std::io::ErrorKind::NotFound => {
                 Err(why).context("the ledger cannot be removed")
@@ -161,27 +170,28 @@ impl Ledger {
     }
 
     /// Appends under the file's lock, so that ids are unique and lines whole.
-    fn append(&self, line: impl FnOnce(u64) -> Line) -> Result<u64> {
+    fn append(&self, line: impl FnOnce(u64) -> LedgerEntry) -> Result<u64> {
         let work = || -> Result<u64> {
-            let mut file = self.locked()?;
+            let mut file = self.open_locked()?;
             let mut text = String::new();
             file.rewind()?;
             file.read_to_string(&mut text)?;
             let id = text.lines().count() as u64;
-            let start = if text.is_empty() || text.ends_with('\n') {
+
+            let separator = if text.is_empty() || text.ends_with('\n') {
                 ""
             } else {
                 "\n"
             };
             let line = serde_json::to_string(&line(id))?;
-            file.write_all(format!("{start}{line}\n").as_bytes())?;
+            file.write_all(format!("{separator}{line}\n").as_bytes())?;
             file.sync_all()?;
             Ok(id)
         };
         work().with_context(|| format!("the ledger {} cannot be written", self.path.display()))
     }
 
-    fn locked(&self) -> Result<File> {
+    fn open_locked(&self) -> Result<File> {
         let file = OpenOptions::new()
             .create(true)
             .append(true)
@@ -196,66 +206,67 @@ impl Ledger {
 mod tests {
     use super::*;
 
-    fn node(name: &str) -> Fault {
+    fn powered_off(name: &str) -> Fault {
         Fault::PoweredOff { node: name.into() }
     }
 
     #[test]
-    fn what_was_not_undone_is_open_newest_first() {
+    fn faults_that_were_not_undone_are_listed_newest_first() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = Ledger::at(dir.path());
-        assert!(ledger.open_entries().unwrap().is_empty());
-        let first = ledger.begin(&node("n1")).unwrap();
-        let second = ledger.begin(&node("n2")).unwrap();
-        let third = ledger.begin(&Fault::ApiServerDown).unwrap();
-        ledger.end(second).unwrap();
+        let ledger = FaultLedger::at(dir.path());
+        assert!(ledger.active_faults().unwrap().is_empty());
+        let first = ledger.record_fault(&powered_off("n1")).unwrap();
+        let second = ledger.record_fault(&powered_off("n2")).unwrap();
+        let third = ledger.record_fault(&Fault::ApiServerDown).unwrap();
+        ledger.record_undone(second).unwrap();
         // Another process reads the same.
         assert_eq!(
-            Ledger::at(dir.path()).open_entries().unwrap(),
-            [(third, Fault::ApiServerDown), (first, node("n1"))]
+            FaultLedger::at(dir.path()).active_faults().unwrap(),
+            [(third, Fault::ApiServerDown), (first, powered_off("n1"))]
         );
-        ledger.forget().unwrap();
-        assert!(ledger.open_entries().unwrap().is_empty());
+        ledger.clear().unwrap();
+        assert!(ledger.active_faults().unwrap().is_empty());
     }
 
     #[test]
-    fn one_run_at_a_time_does_faults() {
+    fn only_one_run_at_a_time_holds_the_lock() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = Ledger::at(dir.path());
-        let run = ledger.claim().unwrap();
+        let ledger = FaultLedger::at(dir.path());
+        let run = ledger.try_lock().unwrap();
         assert!(run.is_some());
-        assert!(ledger.claim().unwrap().is_none());
-        // Closing is not enough: a process that another test is starting has a copy of the descriptor.
+        assert!(ledger.try_lock().unwrap().is_none());
+        // Closing is not enough: a process that another test is starting has a copy of the
+        // descriptor.
         run.unwrap().unlock().unwrap();
-        assert!(ledger.claim().unwrap().is_some());
+        assert!(ledger.try_lock().unwrap().is_some());
     }
 
     #[test]
     fn a_truncated_line_hides_no_other() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = Ledger::at(dir.path());
-        ledger.begin(&node("n1")).unwrap();
+        let ledger = FaultLedger::at(dir.path());
+        ledger.record_fault(&powered_off("n1")).unwrap();
         let mut file = OpenOptions::new()
             .append(true)
             .open(dir.path().join("faults.jsonl"))
             .unwrap();
         file.write_all(b"{\"id\":1,\"fau").unwrap();
-        let next = ledger.begin(&node("n2")).unwrap();
+        let next = ledger.record_fault(&powered_off("n2")).unwrap();
         assert_eq!(
-            ledger.open_entries().unwrap(),
-            [(next, node("n2")), (0, node("n1"))]
+            ledger.active_faults().unwrap(),
+            [(next, powered_off("n2")), (0, powered_off("n1"))]
         );
     }
 
     #[test]
     fn threads_get_ids_of_their_own() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = Ledger::at(dir.path());
+        let ledger = FaultLedger::at(dir.path());
         std::thread::scope(|scope| {
             for _ in 0..8 {
-                scope.spawn(|| ledger.begin(&Fault::ApiServerDown).unwrap());
+                scope.spawn(|| ledger.record_fault(&Fault::ApiServerDown).unwrap());
             }
         });
-        assert_eq!(ledger.open_entries().unwrap().len(), 8);
+        assert_eq!(ledger.active_faults().unwrap().len(), 8);
     }
 }

@@ -1,9 +1,9 @@
 //! For tests: database clusters, writers, an oracle, and faults that any later run can undo.
 
+pub mod artifacts;
 pub mod audit;
 pub mod cluster;
 pub mod faults;
-pub mod keep;
 pub mod ledger;
 pub mod oracle;
 pub mod passed;

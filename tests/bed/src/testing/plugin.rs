@@ -8,60 +8,65 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::cluster::Cluster;
-use super::run::{Ended, run};
+use super::cluster::TestCluster;
+use super::run::{ProcessOutput, run_with_timeout};
 use crate::Bed;
 
-/// Names the binary under test.
-pub const BINARY: &str = "KUBECTL_MARIADB";
+/// The environment variable that names the binary under test.
+pub const BINARY_ENV_VAR: &str = "KUBECTL_MARIADB";
 
-/// Longer than any status may take with dead pods and a dead API server.
-const LIMIT: Duration = Duration::from_secs(40);
+/// The default timeout of a run: longer than any `status` may take with dead pods and a dead API
+/// server.
+const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Clone, Debug)]
 pub struct Plugin {
     binary: PathBuf,
     kubeconfig: PathBuf,
-    network: PathBuf,
-    /// The working directory.
-    folder: PathBuf,
+    netns_path: PathBuf,
+    working_dir: PathBuf,
 }
 
-/// One `status`, as JSON and as the screen a human sees.
+/// The output of `status`, both as JSON and as the table that a person sees.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct StatusOutput {
     pub document: Value,
-    pub structured: Ended,
-    pub table: Ended,
+    pub json_run: ProcessOutput,
+    pub table_run: ProcessOutput,
 }
 
 impl Plugin {
     /// # Errors
     /// There is no binary: neither `KUBECTL_MARIADB` nor the build folder of this test has one.
-    pub fn of(bed: &Bed) -> Result<Self> {
-        let built = || -> Option<PathBuf> {
-            let own = std::env::current_exe().ok()?;
+    pub fn for_bed(bed: &Bed) -> Result<Self> {
+        let find_built_binary = || -> Option<PathBuf> {
+            let current_exe = std::env::current_exe().ok()?;
             // target/debug/deps/e2e-… and target/debug/bed both end in target/debug.
-            own.ancestors()
+            current_exe
+                .ancestors()
                 .skip(1)
                 .take(2)
                 .map(|folder| folder.join("kubectl-mariadb"))
                 .find(|file| file.exists())
         };
-        let binary = std::env::var_os(BINARY).map(PathBuf::from).or_else(built);
+
+        let binary = std::env::var_os(BINARY_ENV_VAR)
+            .map(PathBuf::from)
+            .or_else(find_built_binary);
         let binary = binary.with_context(|| {
-            format!("there is no kubectl-mariadb to test; build it or name it in {BINARY}")
+            format!("there is no kubectl-mariadb to test; build it or name it in {BINARY_ENV_VAR}")
         })?;
         ensure!(
             binary.exists(),
-            "{BINARY} names {}, which is not there",
+            "{BINARY_ENV_VAR} names {}, which is not there",
             binary.display()
         );
+
         Ok(Self {
             binary: std::path::absolute(binary)?,
             kubeconfig: bed.kubeconfig(),
-            network: bed.layout().network(),
-            folder: ".".into(),
+            netns_path: bed.layout().netns_path(),
+            working_dir: ".".into(),
         })
     }
 
@@ -70,7 +75,7 @@ impl Plugin {
         &self.binary
     }
 
-    /// The same binary for another user.
+    /// Returns a copy that runs with another kubeconfig.
     #[must_use]
     pub fn with_kubeconfig(&self, kubeconfig: &Path) -> Self {
         Self {
@@ -79,21 +84,22 @@ impl Plugin {
         }
     }
 
-    /// The same in another working directory.
+    /// Returns a copy that runs in another working directory.
     #[must_use]
-    pub fn in_folder(&self, folder: &Path) -> Self {
+    pub fn with_working_dir(&self, folder: &Path) -> Self {
         Self {
-            folder: folder.to_owned(),
+            working_dir: folder.to_owned(),
             ..self.clone()
         }
     }
 
-    /// `kubectl mariadb ARGS` in the bed's network, with nothing of our own environment.
+    /// Builds the command `kubectl mariadb ARGS`, in the bed's network and with a clean
+    /// environment.
     #[must_use]
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
         command
-            .arg(format!("--net={}", self.network.display()))
+            .arg(format!("--net={}", self.netns_path.display()))
             .arg("--")
             .arg(&self.binary)
             .args(args);
@@ -104,53 +110,54 @@ impl Plugin {
             .env("COLUMNS", "80");
         command
             .env("KUBECONFIG", &self.kubeconfig)
-            .current_dir(&self.folder);
+            .current_dir(&self.working_dir);
         command
     }
 
     /// # Errors
     /// It is not done after 40 s.
-    pub fn run(&self, args: &[&str]) -> Result<Ended> {
-        run(self.command(args), "", LIMIT)
+    pub fn run(&self, args: &[&str]) -> Result<ProcessOutput> {
+        run_with_timeout(self.command(args), "", RUN_TIMEOUT)
     }
 
-    /// The same with a deadline of its own, for commands that wait for pods.
+    /// Runs the plugin with a custom timeout, for commands that wait for pods.
     ///
     /// # Errors
-    /// It is not done within `limit`.
-    pub fn run_within(&self, args: &[&str], limit: Duration) -> Result<Ended> {
-        run(self.command(args), "", limit)
+    /// It is not done within `timeout`.
+    pub fn run_within(&self, args: &[&str], timeout: Duration) -> Result<ProcessOutput> {
+        run_with_timeout(self.command(args), "", timeout)
     }
 
-    /// `status` of the cluster, twice, with more arguments.
+    /// Runs `status` for the cluster twice, as a table and as JSON, with `extra_args`.
     ///
     /// # Errors
-    /// It does not end, or `-o json` prints something else than one document.
-    pub fn status(&self, cluster: &Cluster, more: &[&str]) -> Result<Seen> {
+    /// It times out, or `-o json` prints anything but one document.
+    pub fn status(&self, cluster: &TestCluster, extra_args: &[&str]) -> Result<StatusOutput> {
         let target = cluster.shape.target();
         let mut args = vec!["status", &target, "-n", &cluster.namespace];
-        args.extend(more);
-        let table = self.run(&args)?;
+        args.extend(extra_args);
+        let table_run = self.run(&args)?;
         args.extend(["-o", "json"]);
-        let structured = self.run(&args)?;
-        let document = serde_json::from_str(&structured.stdout).with_context(|| {
+        let json_run = self.run(&args)?;
+
+        let document = serde_json::from_str(&json_run.stdout).with_context(|| {
             format!(
                 "`status -o json` ended with {:?} and no document: {}{}",
-                structured.code, structured.stdout, structured.stderr
+                json_run.code, json_run.stdout, json_run.stderr
             )
         })?;
-        Ok(Seen {
+        Ok(StatusOutput {
             document,
-            structured,
-            table,
+            json_run,
+            table_run,
         })
     }
 }
 
-impl Seen {
+impl StatusOutput {
     /// Codes of all findings.
     #[must_use]
-    pub fn codes(&self) -> BTreeSet<&str> {
+    pub fn finding_codes(&self) -> BTreeSet<&str> {
         self.findings()
             .filter_map(|finding| finding["code"].as_str())
             .collect()
@@ -160,16 +167,16 @@ impl Seen {
         self.document["findings"].as_array().into_iter().flatten()
     }
 
-    /// Everything a human could look at, for the report of a failed test.
+    /// The exit codes and the output of both runs, for the report of a failed test.
     #[must_use]
-    pub fn told(&self) -> String {
+    pub fn transcript(&self) -> String {
         format!(
             "exit {:?} and {:?}\n{}{}\n{}",
-            self.table.code,
-            self.structured.code,
-            self.table.stdout,
-            self.table.stderr,
-            self.structured.stdout
+            self.table_run.code,
+            self.json_run.code,
+            self.table_run.stdout,
+            self.table_run.stderr,
+            self.json_run.stdout
         )
     }
 }

@@ -1,5 +1,5 @@
-//! Reads objects over connections that stay open. Trials poll several times a second, and a process with a TLS handshake for each
-//! request would take CPU time from the servers.
+//! Reads objects over connections that stay open. Trials poll several times a second, and a process
+//! with a TLS handshake for each request would take CPU time from the servers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,24 +11,24 @@ use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 use crate::Bed;
 use crate::layout::{API_ADDRESS, API_PORT};
 
-/// A client of the bed's API server, as its administrator. It works only in threads that have entered the bed's network.
+/// A client of the bed's API server, as its administrator. It works only in threads that have
+/// entered the bed's network.
 #[derive(Clone)]
-pub(super) struct Poller(Agent);
+pub(super) struct ApiPoller(Agent);
 
-impl Poller {
+impl ApiPoller {
     #[allow(
         deprecated,
         reason = "the plugin is built with ring, and another provider would be a second build"
     )]
-    pub fn new(bed: &Bed, limit: Duration) -> Result<Self> {
+    pub fn new(bed: &Bed, timeout: Duration) -> Result<Self> {
         let read = |file: &str| {
-            std::fs::read(bed.layout().pki().join(file))
+            std::fs::read(bed.layout().pki_dir().join(file))
                 .with_context(|| format!("{file} cannot be read"))
         };
-        let (certificate, key) = (
-            Certificate::from_pem(&read("admin.crt")?)?,
-            PrivateKey::from_pem(&read("admin.key")?)?,
-        );
+        let certificate = Certificate::from_pem(&read("admin.crt")?)?;
+        let key = PrivateKey::from_pem(&read("admin.key")?)?;
+
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .root_certs(RootCerts::new_with_certs(&[Certificate::from_pem(&read(
@@ -39,7 +39,7 @@ impl Poller {
             .tls_config(tls.build())
             .proxy(None)
             .http_status_as_error(false);
-        Ok(Self(config.timeout_global(Some(limit)).build().into()))
+        Ok(Self(config.timeout_global(Some(timeout)).build().into()))
     }
 
     /// The JSON of an object, or of a list.
@@ -59,9 +59,10 @@ impl Poller {
     }
 }
 
-/// The path of what kubectl calls `what`, such as `sts/db`. `None`: trials do not poll this kind.
-pub(super) fn path(namespace: &str, what: &str) -> Option<String> {
-    let (kind, name) = what.split_at(what.find('/').unwrap_or(what.len()));
+/// The API path of a resource in kubectl's notation, such as `sts/db`, or `None` for a kind that
+/// trials do not poll.
+pub(super) fn api_path(namespace: &str, target: &str) -> Option<String> {
+    let (kind, name) = target.split_at(target.find('/').unwrap_or(target.len()));
     let (group, resource) = match kind {
         "pod" | "pods" => ("api/v1", "pods"),
         "configmap" => ("api/v1", "configmaps"),

@@ -8,29 +8,33 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// What a child process left.
+/// The exit code, output and duration of a finished child process.
 #[derive(Clone, Debug)]
-pub struct Ended {
-    /// `None`: ended by a signal.
+pub struct ProcessOutput {
+    /// The exit code, or `None` if a signal ended the process.
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
-    pub took: Duration,
+    pub duration: Duration,
 }
 
-impl Ended {
+impl ProcessOutput {
     #[must_use]
     pub fn is_success(&self) -> bool {
         self.code == Some(0)
     }
 }
 
-/// Runs `command` with `stdin` and waits for its end.
+/// Runs `command` with `stdin` and waits until it exits. An exit code other than 0 is not an error.
 ///
 /// # Errors
-/// It cannot be started, or is not done within `limit`; it is killed then. An exit code other than 0 is no error.
-pub fn run(mut command: Command, stdin: &str, limit: Duration) -> Result<Ended> {
-    let name = words(&command);
+/// It cannot be started, or is not done within `timeout`, in which case it is killed.
+pub fn run_with_timeout(
+    mut command: Command,
+    stdin: &str,
+    timeout: Duration,
+) -> Result<ProcessOutput> {
+    let name = command_line(&command);
     let started = Instant::now();
     let mut child = command
         .stdin(Stdio::piped())
@@ -38,76 +42,82 @@ pub fn run(mut command: Command, stdin: &str, limit: Duration) -> Result<Ended> 
         .stderr(Stdio::piped())
         .spawn()
         .with_context(|| format!("`{name}` cannot be started"))?;
-    let mut to = child.stdin.take().context("a child without stdin")?;
+
+    let mut child_stdin = child.stdin.take().context("a child without stdin")?;
     let input = stdin.to_owned();
     // A child that does not read its input closes it: not an error of ours.
-    let writer = thread::spawn(move || drop(to.write_all(input.as_bytes())));
-    let stdout = collect(child.stdout.take().context("a child without stdout")?);
-    let stderr = collect(child.stderr.take().context("a child without stderr")?);
-    let ended = wait(&mut child, started + limit)?;
-    let took = started.elapsed();
-    if ended.is_none() {
+    let writer = thread::spawn(move || drop(child_stdin.write_all(input.as_bytes())));
+    let stdout = spawn_collector(child.stdout.take().context("a child without stdout")?);
+    let stderr = spawn_collector(child.stderr.take().context("a child without stderr")?);
+
+    let exit = wait_for_exit(&mut child, started + timeout)?;
+    let duration = started.elapsed();
+    if exit.is_none() {
         child.kill().ok();
         child.wait().ok();
     }
-    // Grandchildren may hold the pipes open after a kill: only a child that ended by itself is read to the end.
-    let Some(code) = ended else {
+
+    // Grandchildren may hold the pipes open after a kill: only a child that ended by itself is read
+    // to the end.
+    let Some(code) = exit else {
         bail!(
-            "`{name}` was not done within {limit:?}; its output: {}{}",
-            stdout.so_far(),
-            stderr.so_far()
+            "`{name}` was not done within {timeout:?}; its output: {}{}",
+            stdout.text_so_far(),
+            stderr.text_so_far()
         );
     };
+
     writer.join().ok();
-    Ok(Ended {
+    Ok(ProcessOutput {
         code,
-        stdout: stdout.all(),
-        stderr: stderr.all(),
-        took,
+        stdout: stdout.into_text(),
+        stderr: stderr.into_text(),
+        duration,
     })
 }
 
-/// Like [`run`], but an exit code other than 0 is an error that holds the output of the child; returns its stdout.
+/// Runs `command` with `stdin` and returns its stdout.
 ///
 /// # Errors
-/// Also those of [`run`].
-pub fn output(command: Command, stdin: &str, limit: Duration) -> Result<String> {
-    let name = words(&command);
-    let ended = run(command, stdin, limit)?;
-    if !ended.is_success() {
+/// It cannot be started, times out, or exits with a code other than 0; the error then holds its
+/// output.
+pub fn checked_stdout(command: Command, stdin: &str, timeout: Duration) -> Result<String> {
+    let name = command_line(&command);
+    let result = run_with_timeout(command, stdin, timeout)?;
+    if !result.is_success() {
         bail!(
             "`{name}` ended with {:?}: {}{}",
-            ended.code,
-            ended.stderr.trim(),
-            ended.stdout.trim()
+            result.code,
+            result.stderr.trim(),
+            result.stdout.trim()
         );
     }
-    Ok(ended.stdout)
+    Ok(result.stdout)
 }
 
-/// Asks `is_so` until it holds; the last reason why not is part of the error.
+/// Calls `check` until it succeeds, and returns how long that took.
 ///
 /// # Errors
-/// It does not hold within `limit`. A failed check counts as "not yet".
+/// It does not succeed within `timeout`; the error includes the last failure.
 pub fn wait_until(
-    what: &str,
-    limit: Duration,
-    mut is_so: impl FnMut() -> Result<()>,
+    description: &str,
+    timeout: Duration,
+    mut check: impl FnMut() -> Result<()>,
 ) -> Result<Duration> {
     let started = Instant::now();
     loop {
-        let Err(why) = is_so() else {
+        let Err(why) = check() else {
             return Ok(started.elapsed());
         };
-        if started.elapsed() >= limit {
-            return Err(why.context(format!("{what}: not so after {limit:?}")));
+        if started.elapsed() >= timeout {
+            return Err(why.context(format!("{description}: not so after {timeout:?}")));
         }
         thread::sleep(Duration::from_millis(300));
     }
 }
 
-/// `Some(code)` when it ended before `deadline`.
-fn wait(child: &mut Child, deadline: Instant) -> Result<Option<Option<i32>>> {
+/// Waits for the child and returns `Some(exit code)`, or `None` if `deadline` passes first.
+fn wait_for_exit(child: &mut Child, deadline: Instant) -> Result<Option<Option<i32>>> {
     let mut pause = Duration::from_millis(2);
     loop {
         if let Some(status) = child.try_wait()? {
@@ -121,21 +131,21 @@ fn wait(child: &mut Child, deadline: Instant) -> Result<Option<Option<i32>>> {
     }
 }
 
-/// What a child writes, as it comes.
-struct Collected {
+/// The output of a child, collected by a thread as it arrives.
+struct OutputCollector {
     bytes: Arc<Mutex<Vec<u8>>>,
     reader: thread::JoinHandle<()>,
 }
 
-impl Collected {
-    fn so_far(&self) -> String {
+impl OutputCollector {
+    fn text_so_far(&self) -> String {
         self.bytes.lock().map_or_else(
             |_| String::new(),
             |bytes| String::from_utf8_lossy(&bytes).into_owned(),
         )
     }
 
-    fn all(self) -> String {
+    fn into_text(self) -> String {
         let Self { bytes, reader } = self;
         reader.join().ok();
         bytes.lock().map_or_else(
@@ -145,20 +155,22 @@ impl Collected {
     }
 }
 
-fn collect(mut from: impl Read + Send + 'static) -> Collected {
+fn spawn_collector(mut stream: impl Read + Send + 'static) -> OutputCollector {
     let bytes = Arc::new(Mutex::new(Vec::new()));
-    let to = Arc::clone(&bytes);
+    let shared_bytes = Arc::clone(&bytes);
     let reader = thread::spawn(move || {
         let mut chunk = [0; 8192];
-        while let Ok(count @ 1..) = from.read(&mut chunk) {
-            let Ok(mut bytes) = to.lock() else { break };
+        while let Ok(count @ 1..) = stream.read(&mut chunk) {
+            let Ok(mut bytes) = shared_bytes.lock() else {
+                break;
+            };
             bytes.extend_from_slice(&chunk[..count]);
         }
     });
-    Collected { bytes, reader }
+    OutputCollector { bytes, reader }
 }
 
-fn words(command: &Command) -> String {
+fn command_line(command: &Command) -> String {
     let mut words = vec![command.get_program().to_string_lossy()];
     words.extend(command.get_args().map(|word| word.to_string_lossy()));
     words.join(" ")
@@ -176,14 +188,14 @@ mod tests {
 
     #[test]
     fn a_child_reads_its_input_and_its_output_is_returned() {
-        let ended = run(
+        let result = run_with_timeout(
             shell("cat; echo no >&2; exit 3"),
             "yes",
             Duration::from_secs(5),
         )
         .unwrap();
         assert_eq!(
-            (ended.code, ended.stdout.as_str(), ended.stderr.as_str()),
+            (result.code, result.stdout.as_str(), result.stderr.as_str()),
             (Some(3), "yes", "no\n")
         );
     }
@@ -191,7 +203,7 @@ mod tests {
     #[test]
     fn a_child_that_hangs_costs_its_deadline_only() {
         let started = Instant::now();
-        let why = run(shell("sleep 20"), "", Duration::from_millis(100)).unwrap_err();
+        let why = run_with_timeout(shell("sleep 20"), "", Duration::from_millis(100)).unwrap_err();
         assert!(started.elapsed() < Duration::from_secs(2));
         assert!(
             why.to_string().contains("was not done within 100ms"),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::cluster::Cluster;
-use super::run::output;
+use super::cluster::TestCluster;
+use super::run::checked_stdout;
 
 /// Verbs on resources of one API group (`""` is the core group).
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +18,7 @@ pub struct Permission<'a> {
 }
 
 /// Everything that `status` reads in a namespace, except exec.
-pub const READER: [Permission<'static>; 4] = [
+pub const READ_PERMISSIONS: [Permission<'static>; 4] = [
     Permission {
         group: "",
         resources: &[
@@ -50,18 +50,19 @@ pub const READER: [Permission<'static>; 4] = [
 ];
 
 /// The permission to run a command in a pod.
-pub const EXEC: Permission<'static> = Permission {
+pub const EXEC_PERMISSION: Permission<'static> = Permission {
     group: "",
     resources: &["pods/exec"],
     verbs: &["create", "get"],
 };
 
-/// Creates a user `name` with these permissions in the cluster's namespace, and a kubeconfig for it in `folder`.
+/// Creates a user `name` with these permissions in the cluster's namespace, and a kubeconfig for it
+/// in `folder`.
 ///
 /// # Errors
 /// The API server refuses, or the file cannot be written.
-pub fn with_permissions(
-    cluster: &Cluster,
+pub fn create_user(
+    cluster: &TestCluster,
     name: &str,
     permissions: &[Permission<'_>],
     folder: &Path,
@@ -80,13 +81,16 @@ pub fn with_permissions(
             "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": cluster.namespace}],
         }),
     ])?;
+
     let token = cluster.kubectl(&["create", "token", name, "--duration=1h"])?;
     let admin = cluster
         .bed
         .kubectl(&["config", "view", "--raw", "--minify", "-o", "json"]);
-    let mut config: Value = serde_json::from_str(&output(admin, "", Duration::from_secs(10))?)?;
+    let mut config: Value =
+        serde_json::from_str(&checked_stdout(admin, "", Duration::from_secs(10))?)?;
     config["users"] = json!([{"name": name, "user": {"token": token.trim()}}]);
     config["contexts"][0]["context"]["user"] = json!(name);
+
     let path = folder.join(format!("{name}.kubeconfig"));
     std::fs::write(&path, config.to_string())
         .with_context(|| format!("{} cannot be written", path.display()))?;

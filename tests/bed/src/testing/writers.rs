@@ -1,4 +1,5 @@
-//! Writers that know what the database promised: each acknowledged row is written down before the next one is sent.
+//! Clients that write rows and track what the database acknowledged: each acknowledged row is
+//! logged before the next one is sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -13,54 +14,60 @@ use anyhow::{Context, Result};
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use super::cluster::{Cluster, Pod};
+use super::cluster::{PodInfo, TestCluster};
 use super::run::wait_until;
-use super::shape::DATABASE;
+use super::shape::WRITER_DATABASE;
 
 /// How long it may take until the writers have their tables.
-const PREPARED: Duration = Duration::from_secs(30);
+const TABLE_SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Pause of a writer after an error, and the least age of the list of pods it then asks for.
-const AFTER_ERROR: Duration = Duration::from_millis(200);
-/// The same where it only has to find the server that accepts writes.
-const SEARCHING: Duration = Duration::from_millis(5);
+/// A writer's pause after an error, and so the minimum interval between its requests for the list
+/// of pods.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// A writer's pause after an error when it needs no new list of pods and only has to find the
+/// writable server.
+const FAST_RETRY_DELAY: Duration = Duration::from_millis(5);
 
-/// How long writers keep the pace at which they start. Longer than the 3 s after which most trials cause their fault.
-const BURST: Duration = Duration::from_secs(5);
-/// Their rest after each row from then on. It leaves CPU time for the other clusters of a run.
-const REST: Duration = Duration::from_millis(200);
+/// How long writers keep the pace at which they start. Longer than the 3 s after which most trials
+/// cause their fault.
+const BURST_DURATION: Duration = Duration::from_secs(5);
+/// The pause after each row once the burst is over. It leaves CPU time for the other clusters of a
+/// run.
+const DELAY_AFTER_BURST: Duration = Duration::from_millis(200);
 
 /// Which pods the writers write to.
 #[derive(Clone, Debug)]
-pub enum Target {
+pub enum WriteTarget {
     /// Each writer starts at another pod, and tries the next one after an error.
     Any,
     /// The pod of this ordinal.
     Pod(u32),
-    /// The one that accepts writes: after an error each other one is tried at once, as drivers with a list of hosts do.
+    /// The server that accepts writes. After an error the next one is tried at once, as drivers
+    /// with a list of hosts do.
     Writable,
     /// The address of a Service, from a node of the cluster, as applications do.
     Service(String),
 }
 
-/// Rows that a server acknowledged, by writer: writer `w` has table `w<w>`.
+/// The IDs of the rows that a server acknowledged, by writer. Writer `w` has the table `w<w>`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Acknowledged(pub Vec<BTreeSet<u64>>);
+pub struct AcknowledgedRows(pub Vec<BTreeSet<u64>>);
 
-impl Acknowledged {
+impl AcknowledgedRows {
     #[must_use]
-    pub fn rows(&self) -> usize {
+    pub fn row_count(&self) -> usize {
         self.0.iter().map(BTreeSet::len).sum()
     }
 }
 
-/// What the writers saw.
+/// The combined results of all writers.
 #[derive(Debug, Default)]
-pub struct Written {
-    pub acknowledged: Acknowledged,
-    /// Refused or lost statements; whether a lost one was carried out is unknown.
-    pub errors: usize,
-    /// The same by the error number of the server. `None`: the connection was closed, or could not be opened.
+pub struct WriteReport {
+    pub acknowledged: AcknowledgedRows,
+    /// The number of refused or lost statements. Whether a lost one was executed is unknown.
+    pub error_count: usize,
+    /// The number of errors by the server's error code. `None`: the connection was closed, or could
+    /// not be opened.
     pub error_codes: BTreeMap<Option<u16>, usize>,
     /// The longest time in which no writer got an acknowledgement.
     pub longest_gap: Duration,
@@ -70,41 +77,43 @@ pub struct Written {
 
 /// Running writers; dropping them stops them.
 pub struct Writers {
-    stop: Arc<AtomicBool>,
-    threads: Vec<JoinHandle<Own>>,
-    pace: Arc<Mutex<Pace>>,
+    should_stop: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<WriterResult>>,
+    gaps: Arc<Mutex<GapTracker>>,
 }
 
-struct Pace {
-    last: Instant,
-    longest: Duration,
+struct GapTracker {
+    last_acknowledged: Instant,
+    longest_gap: Duration,
 }
 
-impl Pace {
-    fn acknowledged(&mut self, now: Instant) {
-        self.longest = self.longest.max(now.saturating_duration_since(self.last));
-        self.last = now;
+impl GapTracker {
+    fn record_acknowledgement(&mut self, now: Instant) {
+        self.longest_gap = self
+            .longest_gap
+            .max(now.saturating_duration_since(self.last_acknowledged));
+        self.last_acknowledged = now;
     }
 }
 
 /// Where the writers connect to.
 #[derive(Clone)]
-enum Reach {
-    /// The pods are asked for at each connection, because one that was replaced has another address.
-    Asked,
-    /// No pod is replaced while these writers write.
-    Known(Vec<Pod>),
+enum WriterRoute {
+    /// The pods are listed for each connection, because a replaced pod has a new address.
+    ListPods,
+    /// A fixed list of pods, for trials in which none is replaced.
+    FixedPods(Vec<PodInfo>),
     /// Address and port of a Service.
     Service(String, u16),
 }
 
-impl Reach {
-    fn of(cluster: &Cluster, target: &Target) -> Result<Self> {
+impl WriterRoute {
+    fn for_target(cluster: &TestCluster, target: &WriteTarget) -> Result<Self> {
         Ok(match target {
-            Target::Any | Target::Pod(_) => Self::Asked,
-            Target::Writable => Self::Known(cluster.pods()?),
-            Target::Service(name) => {
-                let spec = &cluster.get(&format!("service/{name}"))?["spec"];
+            WriteTarget::Any | WriteTarget::Pod(_) => Self::ListPods,
+            WriteTarget::Writable => Self::FixedPods(cluster.pods()?),
+            WriteTarget::Service(name) => {
+                let spec = &cluster.get_object(&format!("service/{name}"))?["spec"];
                 let port = spec["ports"][0]["port"]
                     .as_u64()
                     .and_then(|port| u16::try_from(port).ok());
@@ -120,39 +129,43 @@ impl Reach {
     }
 }
 
-/// Makes the table of each writer.
-fn prepare(cluster: &Cluster, target: &Target, count: usize) -> Result<()> {
+/// Creates the table of each writer.
+fn create_tables(cluster: &TestCluster, target: &WriteTarget, count: usize) -> Result<()> {
     let pods = cluster.pods()?;
     let first = match target {
-        Target::Any | Target::Writable => pods.iter().find(|pod| takes_writes(cluster, pod)),
-        Target::Pod(ordinal) => pods.get(*ordinal as usize),
-        Target::Service(name) => {
-            let leads_to = behind(cluster, name)?;
-            pods.iter().find(|pod| pod.name == leads_to)
+        WriteTarget::Any | WriteTarget::Writable => {
+            pods.iter().find(|pod| is_writable(cluster, pod))
+        }
+        WriteTarget::Pod(ordinal) => pods.get(*ordinal as usize),
+        WriteTarget::Service(name) => {
+            let pod_name = pod_behind_service(cluster, name)?;
+            pods.iter().find(|pod| pod.name == pod_name)
         }
     };
+
     let mut server = cluster.connect_writer(first.context("no pod to write to")?)?;
     for writer in 0..count {
         server.query_drop(format!(
-            "CREATE OR REPLACE TABLE {DATABASE}.w{writer} (id BIGINT UNSIGNED PRIMARY KEY, payload VARCHAR(64) NOT NULL)"
+            "CREATE OR REPLACE TABLE {WRITER_DATABASE}.w{writer} (id BIGINT UNSIGNED PRIMARY KEY, payload VARCHAR(64) NOT NULL)"
         ))?;
     }
     Ok(())
 }
 
-/// After a switchover the primary may be another pod than the first.
-fn takes_writes(cluster: &Cluster, pod: &Pod) -> bool {
-    let asked = cluster
+/// Whether the server in `pod` is writable. After a switchover, the primary need not be the first
+/// pod.
+fn is_writable(cluster: &TestCluster, pod: &PodInfo) -> bool {
+    let read_only = cluster
         .connect_writer(pod)
         .ok()
         .and_then(|mut server| server.query_first::<u8, _>("SELECT @@read_only+0").ok());
-    asked.flatten() == Some(0)
+    read_only.flatten() == Some(0)
 }
 
 /// The pod behind a Service that selects only one.
-fn behind(cluster: &Cluster, service: &str) -> Result<String> {
-    let slices = cluster.get(&format!("endpoints/{service}"))?;
-    let pod = &slices["subsets"][0]["addresses"][0]["targetRef"]["name"];
+fn pod_behind_service(cluster: &TestCluster, service: &str) -> Result<String> {
+    let endpoints = cluster.get_object(&format!("endpoints/{service}"))?;
+    let pod = &endpoints["subsets"][0]["addresses"][0]["targetRef"]["name"];
     Ok(pod
         .as_str()
         .with_context(|| format!("the Service {service} selects no pod"))?
@@ -160,109 +173,117 @@ fn behind(cluster: &Cluster, service: &str) -> Result<String> {
 }
 
 #[derive(Default)]
-struct Own {
+struct WriterResult {
     ids: BTreeSet<u64>,
     errors: BTreeMap<Option<u16>, usize>,
     last_error: Option<String>,
 }
 
 impl Writers {
-    /// Starts `count` writers that write as fast as the database allows for five seconds, and then up to five rows a second each;
-    /// `log` gets a line `w<writer> <id>` per acknowledged row.
+    /// Starts `count` writers that write as fast as the database allows for five seconds, and then
+    /// up to five rows a second each; `log` gets a line `w<writer> <id>` per acknowledged row.
     ///
     /// # Errors
     /// The log or the tables cannot be made.
-    pub fn start(cluster: &Cluster, target: &Target, count: usize, log: &Path) -> Result<Self> {
-        Self::resting(cluster, target, count, Duration::ZERO, log)
-    }
-
-    /// The same with this rest after each row of the first five seconds. A replica with one thread falls far behind writers that do not
-    /// rest.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub fn resting(
-        cluster: &Cluster,
-        target: &Target,
+    pub fn start(
+        cluster: &TestCluster,
+        target: &WriteTarget,
         count: usize,
-        rest: Duration,
         log: &Path,
     ) -> Result<Self> {
-        Self::paced(
+        Self::start_with_delay(cluster, target, count, Duration::ZERO, log)
+    }
+
+    /// Starts writers like [`Self::start`], but with `delay` after each row of the first five
+    /// seconds. A single-threaded replica falls far behind writers that never pause.
+    ///
+    /// # Errors
+    /// The log or the tables cannot be created.
+    pub fn start_with_delay(
+        cluster: &TestCluster,
+        target: &WriteTarget,
+        count: usize,
+        delay: Duration,
+        log: &Path,
+    ) -> Result<Self> {
+        Self::spawn_writers(
             cluster,
             target,
             count,
-            Rest {
-                first: rest,
-                later: REST.max(rest),
+            RowDelay {
+                during_burst: delay,
+                after_burst: DELAY_AFTER_BURST.max(delay),
             },
             log,
         )
     }
 
-    /// The same with this rest to the end: for trials that measure how long clients wait, or that need writes in flight at a moment
-    /// that they do not choose.
+    /// Starts writers that pause for `delay` after every row. This is for trials that measure how
+    /// long clients wait, or that need writes in flight at a moment that they do not choose.
     ///
     /// # Errors
-    /// As [`Self::start`].
-    pub fn steady(
-        cluster: &Cluster,
-        target: &Target,
+    /// The log or the tables cannot be created.
+    pub fn start_steady(
+        cluster: &TestCluster,
+        target: &WriteTarget,
         count: usize,
-        rest: Duration,
+        delay: Duration,
         log: &Path,
     ) -> Result<Self> {
-        Self::paced(
+        Self::spawn_writers(
             cluster,
             target,
             count,
-            Rest {
-                first: rest,
-                later: rest,
+            RowDelay {
+                during_burst: delay,
+                after_burst: delay,
             },
             log,
         )
     }
 
-    fn paced(
-        cluster: &Cluster,
-        target: &Target,
+    fn spawn_writers(
+        cluster: &TestCluster,
+        target: &WriteTarget,
         count: usize,
-        rest: Rest,
+        delay: RowDelay,
         log: &Path,
     ) -> Result<Self> {
         let log =
             File::create(log).with_context(|| format!("{} cannot be written", log.display()))?;
-        // mariadb-operator grants the account its permissions some seconds after it reports the cluster as ready.
-        wait_until("the writers may write", PREPARED, || {
-            prepare(cluster, target, count)
+        // mariadb-operator grants the account its permissions some seconds after it reports the
+        // cluster as ready.
+        wait_until("the writers may write", TABLE_SETUP_TIMEOUT, || {
+            create_tables(cluster, target, count)
         })?;
-        let reach = Reach::of(cluster, target)?;
-        let stop = Arc::new(AtomicBool::new(false));
-        let pace = Arc::new(Mutex::new(Pace {
-            last: Instant::now(),
-            longest: Duration::ZERO,
+
+        let route = WriterRoute::for_target(cluster, target)?;
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let gaps = Arc::new(Mutex::new(GapTracker {
+            last_acknowledged: Instant::now(),
+            longest_gap: Duration::ZERO,
         }));
         let log = Arc::new(Mutex::new(log));
+
         let threads = (0..count)
             .map(|number| {
                 let writer = Writer {
                     number,
                     cluster: cluster.clone(),
                     target: target.clone(),
-                    reach: reach.clone(),
-                    stop: Arc::clone(&stop),
-                    pace: Arc::clone(&pace),
+                    route: route.clone(),
+                    should_stop: Arc::clone(&should_stop),
+                    gaps: Arc::clone(&gaps),
                     log: Arc::clone(&log),
-                    rest,
+                    delay,
                 };
-                thread::spawn(move || writer.write())
+                thread::spawn(move || writer.write_until_stopped())
             })
             .collect();
         Ok(Self {
-            stop,
+            should_stop,
             threads,
-            pace,
+            gaps,
         })
     }
 
@@ -274,93 +295,97 @@ impl Writers {
     pub fn longest_gap(&self) -> Duration {
         std::mem::take(
             &mut self
-                .pace
+                .gaps
                 .lock()
                 .expect("no writer dies holding the pace")
-                .longest,
+                .longest_gap,
         )
     }
 
-    /// Stops the writers and returns what they saw.
+    /// Stops the writers and returns their results.
     ///
     /// # Errors
-    /// A writer could not write its log: what was acknowledged is then not known.
-    pub fn stop(mut self) -> Result<Written> {
-        self.stop.store(true, Ordering::Relaxed);
-        let mut written = Written::default();
+    /// A writer could not write its log, so it is unknown which rows were acknowledged.
+    pub fn stop(mut self) -> Result<WriteReport> {
+        self.should_stop.store(true, Ordering::Relaxed);
+        let mut written = WriteReport::default();
         for thread in std::mem::take(&mut self.threads) {
-            let own = thread
+            let result = thread
                 .join()
                 .map_err(|_| anyhow::anyhow!("a writer could not write its log"))?;
-            written.acknowledged.0.push(own.ids);
-            for (code, count) in own.errors {
-                written.errors += count;
+            written.acknowledged.0.push(result.ids);
+            for (code, count) in result.errors {
+                written.error_count += count;
                 *written.error_codes.entry(code).or_default() += count;
             }
-            written.last_error = own.last_error.or(written.last_error);
+            written.last_error = result.last_error.or(written.last_error);
         }
-        let pace = self
-            .pace
+
+        let gaps = self
+            .gaps
             .lock()
             .map_err(|_| anyhow::anyhow!("a writer died"))?;
-        written.longest_gap = pace.longest;
+        written.longest_gap = gaps.longest_gap;
         Ok(written)
     }
 }
 
 impl Drop for Writers {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
     }
 }
 
 struct Writer {
     number: usize,
-    cluster: Cluster,
-    target: Target,
-    reach: Reach,
-    stop: Arc<AtomicBool>,
-    pace: Arc<Mutex<Pace>>,
+    cluster: TestCluster,
+    target: WriteTarget,
+    route: WriterRoute,
+    should_stop: Arc<AtomicBool>,
+    gaps: Arc<Mutex<GapTracker>>,
     log: Arc<Mutex<File>>,
-    rest: Rest,
+    delay: RowDelay,
 }
 
-/// The rest after each row: during [`BURST`], and later.
+/// The pause after each row, during [`BURST_DURATION`] and after it.
 #[derive(Clone, Copy)]
-struct Rest {
-    first: Duration,
-    later: Duration,
+struct RowDelay {
+    during_burst: Duration,
+    after_burst: Duration,
 }
 
 impl Writer {
-    fn write(self) -> Own {
-        let (mut own, began) = (Own::default(), Instant::now());
+    fn write_until_stopped(self) -> WriterResult {
+        let mut result = WriterResult::default();
+        let start = Instant::now();
         let mut attempt = self.number;
         let mut server: Option<Conn> = None;
-        let mut next = 0_u64;
-        let pause = if let Reach::Asked = self.reach {
-            AFTER_ERROR
+        let mut row_id = 0_u64;
+        let pause = if let WriterRoute::ListPods = self.route {
+            RETRY_DELAY
         } else {
-            SEARCHING
+            FAST_RETRY_DELAY
         };
-        if let Reach::Service(..) = self.reach {
+
+        if let WriterRoute::Service(..) = self.route {
             // Only nodes translate the address of a Service.
             self.cluster
                 .bed
-                .enter_node(1)
+                .enter_node_network(1)
                 .expect("the first node has a network");
         }
-        while !self.stop.load(Ordering::Relaxed) {
-            next += 1;
+
+        while !self.should_stop.load(Ordering::Relaxed) {
+            row_id += 1;
             // An id is used once: after a lost response, a second attempt could write a second row.
-            match self.insert(&mut server, attempt, next) {
+            match self.insert(&mut server, attempt, row_id) {
                 Ok(()) => {
-                    self.acknowledged(next);
-                    own.ids.insert(next);
-                    thread::sleep(if began.elapsed() < BURST {
-                        self.rest.first
+                    self.log_acknowledged_row(row_id);
+                    result.ids.insert(row_id);
+                    thread::sleep(if start.elapsed() < BURST_DURATION {
+                        self.delay.during_burst
                     } else {
-                        self.rest.later
+                        self.delay.after_burst
                     });
                 }
                 Err(why) => {
@@ -369,15 +394,15 @@ impl Writer {
                     } else {
                         None
                     };
-                    *own.errors.entry(code).or_default() += 1;
-                    own.last_error = Some(format!("{why:#}"));
+                    *result.errors.entry(code).or_default() += 1;
+                    result.last_error = Some(format!("{why:#}"));
                     server = None;
                     attempt += 1;
                     thread::sleep(pause);
                 }
             }
         }
-        own
+        result
     }
 
     fn insert(&self, server: &mut Option<Conn>, attempt: usize, id: u64) -> Result<()> {
@@ -387,43 +412,43 @@ impl Writer {
         };
         let number = self.number;
         server.exec_drop(
-            format!("INSERT INTO {DATABASE}.w{number} VALUES (?, ?)"),
+            format!("INSERT INTO {WRITER_DATABASE}.w{number} VALUES (?, ?)"),
             (id, format!("row {id} of writer {number}")),
         )?;
         Ok(())
     }
 
     fn connect(&self, attempt: usize) -> Result<Conn> {
-        match &self.reach {
-            Reach::Service(address, port) => self.cluster.connect_writer_at(address, *port),
-            Reach::Known(pods) => self.cluster.connect_writer(
+        match &self.route {
+            WriterRoute::Service(address, port) => self.cluster.connect_writer_at(address, *port),
+            WriterRoute::FixedPods(pods) => self.cluster.connect_writer(
                 pods.get(attempt % pods.len().max(1))
                     .context("no pod to write to")?,
             ),
-            Reach::Asked => {
+            WriterRoute::ListPods => {
                 let pods = self.cluster.pods()?;
-                let wanted = if let Target::Pod(ordinal) = self.target {
+                let index = if let WriteTarget::Pod(ordinal) = self.target {
                     ordinal as usize
                 } else {
                     attempt % pods.len().max(1)
                 };
                 self.cluster
-                    .connect_writer(pods.get(wanted).context("no pod to write to")?)
+                    .connect_writer(pods.get(index).context("no pod to write to")?)
             }
         }
     }
 
     /// # Panics
     /// When the log cannot be written: the whole test would prove nothing.
-    fn acknowledged(&self, id: u64) {
+    fn log_acknowledged_row(&self, id: u64) {
         let now = Instant::now();
         let mut log = self.log.lock().expect("no writer dies holding the log");
         writeln!(log, "w{} {id}", self.number)
             .expect("the log of acknowledged rows can be written");
-        self.pace
+        self.gaps
             .lock()
             .expect("no writer dies holding the pace")
-            .acknowledged(now);
+            .record_acknowledgement(now);
     }
 }
 
@@ -434,13 +459,13 @@ mod tests {
     #[test]
     fn the_longest_gap_is_between_any_two_acknowledgements() {
         let start = Instant::now();
-        let mut pace = Pace {
-            last: start,
-            longest: Duration::ZERO,
+        let mut gaps = GapTracker {
+            last_acknowledged: start,
+            longest_gap: Duration::ZERO,
         };
-        for at in [10, 30, 250, 260] {
-            pace.acknowledged(start + Duration::from_millis(at));
+        for millis in [10, 30, 250, 260] {
+            gaps.record_acknowledgement(start + Duration::from_millis(millis));
         }
-        assert_eq!(pace.longest, Duration::from_millis(220));
+        assert_eq!(gaps.longest_gap, Duration::from_millis(220));
     }
 }

@@ -1,4 +1,5 @@
-//! Many clusters at once. Their pods never run: the test counts the requests of the plugin to the API server.
+//! Many clusters at once. Their pods never run: the test counts the requests of the plugin to the
+//! API server.
 
 use std::fs;
 use std::ops::Range;
@@ -6,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use bed::Bed;
-use bed::command::{output, output_of_input};
+use bed::command::{run_checked, run_with_input};
 use serde_json::{Value, json};
 
 const NAMESPACE: &str = "fleet";
@@ -16,7 +17,8 @@ const MANY: u32 = 200;
 /// The page size of the plugin's lists.
 const PAGE: u32 = 500;
 
-/// `status -A` asks for lists, whose number does not grow with the number of clusters; long ones come in pages.
+/// `status -A` asks for lists, whose number does not grow with the number of clusters; long ones
+/// come in pages.
 pub fn costs_no_more_requests_than_a_few(bed: &Bed) -> Result<()> {
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
@@ -38,7 +40,7 @@ pub fn costs_no_more_requests_than_a_few(bed: &Bed) -> Result<()> {
         },
         "{FEW} clusters took {few:?}, {MANY} took {many:?}"
     );
-    output(&mut bed.kubectl(&["delete", "namespace", NAMESPACE, "--wait=false"])).map(drop)
+    run_checked(&mut bed.kubectl(&["delete", "namespace", NAMESPACE, "--wait=false"])).map(drop)
 }
 
 /// The requests of the plugin for one `status`.
@@ -55,7 +57,7 @@ fn requests(bed: &Bed, clusters: u32) -> Result<Requests> {
         .context("KUBECTL_MARIADB names no plugin; use `cargo bed test`")?;
     // No other client uses this name.
     let user = format!("reader-of-{clusters}");
-    let mut status: Command = bed.run(&[
+    let mut status: Command = bed.command(&[
         plugin.as_str(),
         "status",
         "--all-namespaces",
@@ -77,7 +79,7 @@ fn requests(bed: &Bed, clusters: u32) -> Result<Requests> {
         shown == clusters as usize,
         "{shown} of {clusters} clusters are shown: {said}"
     );
-    let log = fs::read_to_string(bed.layout().log().join("audit.log"))?;
+    let log = fs::read_to_string(bed.layout().log_dir().join("audit.log"))?;
     let asked_by = format!("\"impersonatedUser\":{{\"username\":\"{user}\"");
     let (more, first): (Vec<&str>, Vec<&str>) = log
         .lines()
@@ -109,7 +111,7 @@ fn make(bed: &Bed, numbers: Range<u32>) -> Result<()> {
 pub fn create(bed: &Bed, items: &[Value]) -> Result<String> {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
     let args = ["create", "--filename=-", "--output=json"];
-    output_of_input(&mut bed.kubectl(&args), &list.to_string())
+    run_with_input(&mut bed.kubectl(&args), &list.to_string())
 }
 
 pub fn set(namespace: &str, name: &str) -> Value {

@@ -1,4 +1,5 @@
-//! Tests on a real API server without nodes, which take seconds. `cargo bed test` runs them in a bed of their own.
+//! Tests on a real API server without nodes, which take seconds. `cargo bed test` runs them in a
+//! bed of their own.
 //!
 //! Arguments are those of any Rust test, with any number of filters.
 
@@ -10,7 +11,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
 use bed::Bed;
-use bed::command::{output, output_of_input};
+use bed::command::{run_checked, run_with_input};
 use libtest_mimic::{Arguments, Trial};
 use serde_json::json;
 
@@ -69,14 +70,15 @@ fn pods_need_no_service_account(bed: &Bed) -> Result<()> {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "alone-", "namespace": "default"},
         "spec": {"containers": [container]},
     });
-    let name = output_of_input(
+    let name = run_with_input(
         &mut bed.kubectl(&["create", "--filename=-", "--output=name"]),
         &pod.to_string(),
     )?;
-    output(&mut bed.kubectl(&["delete", "--wait=false", &name])).map(drop)
+    run_checked(&mut bed.kubectl(&["delete", "--wait=false", &name])).map(drop)
 }
 
-/// Tests of the plugin search the audit log for secrets: it must hold every request, with its arguments, and no body.
+/// Tests of the plugin search the audit log for secrets: it must hold every request, with its
+/// arguments, and no body.
 fn the_audit_log_tells_requests(bed: &Bed) -> Result<()> {
     let secret = [
         "create",
@@ -85,19 +87,19 @@ fn the_audit_log_tells_requests(bed: &Bed) -> Result<()> {
         "hidden",
         "--from-literal=key=never-to-be-seen",
     ];
-    output(&mut bed.kubectl(&secret))?;
-    let asked = output(&mut bed.kubectl(&[
+    run_checked(&mut bed.kubectl(&secret))?;
+    let asked = run_checked(&mut bed.kubectl(&[
         "get",
         "--raw",
         "/api/v1/namespaces/default/secrets/hidden?asked=to-be-seen",
     ]))?;
-    output(&mut bed.kubectl(&["delete", "secret", "hidden"]))?;
+    run_checked(&mut bed.kubectl(&["delete", "secret", "hidden"]))?;
     // bmV2ZXI… is the secret in base64.
     ensure!(
         asked.contains("bmV2ZXItdG8tYmUtc2Vlbg"),
         "the secret was not kept: {asked}"
     );
-    let log = fs::read_to_string(bed.layout().log().join("audit.log"))?;
+    let log = fs::read_to_string(bed.layout().log_dir().join("audit.log"))?;
     ensure!(log.contains("?asked=to-be-seen"), "a request is missing");
     ensure!(
         !log.contains("never-to-be-seen") && !log.contains("bmV2ZXItdG8tYmUtc2Vlbg"),

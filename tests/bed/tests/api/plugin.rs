@@ -9,9 +9,9 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use bed::Bed;
 use bed::cache::Cache;
-use bed::command::output;
+use bed::command::run_checked;
 use bed::components;
-use bed::progress::Progress;
+use bed::progress::ProgressReporter;
 use flate2::Compression;
 use release::platform::Platform;
 use release::{VERSION, archive, manifest, materials};
@@ -21,20 +21,20 @@ use super::fleet::{create, set};
 
 const NAMESPACE: &str = "installed";
 
-/// krew installs the archive by its manifest, kubectl runs the plugin, and with the second name from the manifest's caveats kubectl
-/// completes names of clusters.
+/// krew installs the archive by its manifest, kubectl runs the plugin, and with the second name
+/// from the manifest's caveats kubectl completes names of clusters.
 pub fn is_installed_by_krew_and_completed_by_kubectl(bed: &Bed) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let root = folder.path().join("krew");
     install(folder.path(), &root)?;
     let bin = root.join("bin");
-    let said = output(&mut on_path(
+    let said = run_checked(&mut on_path(
         bed,
         &bin,
         &["mariadb", "version", "--client"],
     )?)?;
     ensure!(
-        said == format!("Client Version: v{VERSION}"),
+        said == format!("Client Version: v{VERSION_TAG}"),
         "kubectl mariadb version said {said:?}"
     );
 
@@ -45,7 +45,7 @@ pub fn is_installed_by_krew_and_completed_by_kubectl(bed: &Bed) -> Result<()> {
     )?;
     create(bed, &[set(NAMESPACE, "orders"), set(NAMESPACE, "users")])?;
     let offered = |words: &[&str]| {
-        output(&mut on_path(
+        run_checked(&mut on_path(
             bed,
             &bin,
             &[&["__complete", "mariadb"], words].concat(),
@@ -61,10 +61,11 @@ pub fn is_installed_by_krew_and_completed_by_kubectl(bed: &Bed) -> Result<()> {
         namespaces == format!("{NAMESPACE}\n:4"),
         "kubectl offers these namespaces: {namespaces:?}"
     );
-    output(&mut bed.kubectl(&["delete", "namespace", NAMESPACE, "--wait=false"])).map(drop)
+    run_checked(&mut bed.kubectl(&["delete", "namespace", NAMESPACE, "--wait=false"])).map(drop)
 }
 
-/// An archive of the plugin that is tested, its manifest, and a krew with a root of its own. No index, no network.
+/// An archive of the plugin that is tested, its manifest, and a krew with a root of its own. No
+/// index, no network.
 fn install(folder: &Path, root: &Path) -> Result<()> {
     let plugin = env::var_os("KUBECTL_MARIADB")
         .context("KUBECTL_MARIADB names no plugin; use `cargo bed test`")?;
@@ -82,7 +83,7 @@ fn install(folder: &Path, root: &Path) -> Result<()> {
         &file,
         manifest::of(manifest::NOWHERE, std::slice::from_ref(&packed)),
     )?;
-    let krew = components::krew(&Cache::open()?, &Progress::new())?;
+    let krew = components::ensure_krew(&Cache::open()?, &ProgressReporter::new())?;
     let mut install = Command::new(krew);
     install
         .arg("install")
@@ -90,14 +91,14 @@ fn install(folder: &Path, root: &Path) -> Result<()> {
         .arg(&file)
         .arg("--archive")
         .arg(&packed.path);
-    output(install.env("KREW_ROOT", root).env("HOME", folder)).map(drop)
+    run_checked(install.env("KREW_ROOT", root).env("HOME", folder)).map(drop)
 }
 
 /// kubectl, with what krew installed on its PATH.
 fn on_path(bed: &Bed, bin: &Path, args: &[&str]) -> Result<Command> {
-    let mut kubectl = bed.run(&[&["kubectl"], args].concat());
+    let mut kubectl = bed.command(&[&["kubectl"], args].concat());
     let inherited = env::var_os("PATH").unwrap_or_default();
-    let folders = [bed.layout().bin(), bin.to_owned()]
+    let folders = [bed.layout().bin_dir(), bin.to_owned()]
         .into_iter()
         .chain(env::split_paths(&inherited));
     kubectl

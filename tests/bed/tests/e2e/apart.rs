@@ -1,17 +1,19 @@
-//! The volume of a member that was alone in a primary component: it has the same history, a lower seqno, and other rows.
+//! The volume of a member that was alone in a primary component: it has the same history, a lower
+//! seqno, and other rows.
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::run::wait_until;
-use bed::testing::writers::Target;
+use bed::testing::writers::WriteTarget;
 
 use crate::grastate::on_volume;
 use crate::scale::{kept, plugin, record, says, scale, written};
 use crate::stage::{SOON, Stage};
 use crate::status::galera::pc_bootstrap;
 
-/// Row 23, after a split brain: db-2 is disconnected and made primary, both sides write, and db-2 is removed by a scale-in. Its volume is
-/// behind, and a server started on it would get only an IST and keep rows that no other member has.
+/// Row 23, after a split brain: db-2 is disconnected and made primary, both sides write, and db-2
+/// is removed by a scale-in. Its volume is behind, and a server started on it would get only an IST
+/// and keep rows that no other member has.
 pub fn half_left_over(stage: &Stage) -> Result<()> {
     stage.cluster.sql(
         0,
@@ -23,14 +25,14 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
     };
     let cut = stage.faults.partition(&[a, b], &[c])?;
     stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     stage.wait_wsrep("the other one does not", &[2], |wsrep| {
-        wsrep.status != "Primary"
+        wsrep.cluster_status != "Primary"
     })?;
     pc_bootstrap(stage, 2)?;
     stage.wait_wsrep("both are Primary", &[2], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 1 && wsrep.ready
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 1 && wsrep.is_ready
     })?;
     stage
         .cluster
@@ -47,7 +49,7 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
         ensure!(stage.cluster.pods()?.len() == 2, "it is there");
         Ok(())
     })?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     let before = kept(stage, 2)?;
 
     let refused = |volumes: &str| {
@@ -78,7 +80,7 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
         "the volume was touched"
     );
     on_volume(stage, 2, "grep -q '^safe_to_bootstrap: 1' grastate.dat")?;
-    let done = written(stage, &Target::Any, 3, || {
+    let done = written(stage, &WriteTarget::Any, 3, || {
         scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
     })?;
     ensure!(kept(stage, 2)? != before, "the volume is the old one");

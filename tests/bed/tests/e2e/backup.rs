@@ -1,4 +1,5 @@
-//! `backup create` and `restore` while writers write: every acknowledged row is in the backup or written after it.
+//! `backup create` and `restore` while writers write: every acknowledged row is in the backup or
+//! written after it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::{DATABASE, Kind, Source};
-use bed::testing::writers::{Acknowledged, Target, Writers};
+use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
+use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::{Value, json};
 
 use crate::operations::{done, kill_when, says, told};
@@ -22,29 +23,26 @@ const WRITERS: usize = 3;
 
 /// A backup is made while writers write, and restored; then what was replaced is restored.
 pub fn there_and_back(stage: &Stage) -> Result<()> {
-    let is_operated = stage.cluster.shape.source == Source::Operator;
+    let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
     let target = match stage.cluster.shape.kind {
-        Kind::Replication if is_operated => Target::Service("db-primary".to_owned()),
-        Kind::Replication => Target::Writable,
-        _ => Target::Any,
+        ClusterKind::Replication if is_operated => WriteTarget::Service("db-primary".to_owned()),
+        ClusterKind::Replication => WriteTarget::Writable,
+        _ => WriteTarget::Any,
     };
-    let (log, backup, before) = (
-        stage.folder.join("acknowledged"),
-        stage.folder.join("backup"),
-        stage.folder.join("before"),
-    );
-    let (backup, before) = (
-        backup.to_str().context("a path")?,
-        before.to_str().context("a path")?,
-    );
-    let writers = Writers::resting(
+    let log = stage.folder.join("acknowledged");
+    let backup = stage.folder.join("backup");
+    let before = stage.folder.join("before");
+    let backup = backup.to_str().context("a path")?;
+    let before = before.to_str().context("a path")?;
+    let writers = Writers::start_with_delay(
         &stage.cluster,
         &target,
         WRITERS,
         Duration::from_millis(2),
         &log,
     )?;
-    // mariadb-operator grants the account its permissions some seconds after it reports the cluster as ready.
+    // mariadb-operator grants the account its permissions some seconds after it reports the cluster
+    // as ready.
     let first = first_rows(&log)?;
     let create = ["backup", "create", "db", "--to", backup, PATIENT];
     let made = if is_operated {
@@ -80,10 +78,11 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
     };
     let took = began.elapsed();
     ensure!(says(&ended, "Restored trial on db"), "{}", told(&ended));
-    // The backup holds everything that was acknowledged before it began, and less than there is now.
-    oracle::check(&stage.cluster, &first)?;
+    // The backup holds everything that was acknowledged before it began, and less than there is
+    // now.
+    oracle::check_final_state(&stage.cluster, &first)?;
     ensure!(
-        oracle::check(&stage.cluster, &written.acknowledged).is_err(),
+        oracle::check_final_state(&stage.cluster, &written.acknowledged).is_err(),
         "nothing was restored"
     );
 
@@ -102,15 +101,15 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         ],
         0,
     )?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
 
     stage.cluster.wait_healthy(SOON)?;
     stage.status(&Expected::default())?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a backup is made while writers write, and restored".to_owned(),
-        did: "every row that was acknowledged before it began was in it; what it replaced could be restored as well".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "every row that was acknowledged before it began was in it; what it replaced could be restored as well".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -123,17 +122,15 @@ fn cluster_has_gtids(stage: &Stage) -> Result<bool> {
         == "1")
 }
 
-/// Physical backups on a PVC and in a local file: a server starts on them, and the changes since then are applied up to a second between
-/// the last row of the writers and the loss of a table.
+/// Physical backups on a PVC and in a local file: a server starts on them, and the changes since
+/// then are applied up to a second between the last row of the writers and the loss of a table.
 pub fn to_a_second(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     create_claim(stage, "backups")?;
-    let (log, local) = (
-        stage.folder.join("to-a-second"),
-        stage.folder.join("physical"),
-    );
+    let log = stage.folder.join("to-a-second");
+    let local = stage.folder.join("physical");
     let local = local.to_str().context("a path")?;
-    let writers = Writers::resting(
+    let writers = Writers::start_with_delay(
         cluster,
         &open_member(stage),
         WRITERS,
@@ -141,7 +138,7 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
         &log,
     )?;
     let first = first_rows(&log)?;
-    let is_operated = cluster.shape.source == Source::Operator;
+    let is_operated = cluster.shape.source == ManifestSource::Operator;
     // The roles of the page are for sets without an operator.
     let run = |args: &[&str]| {
         if is_operated {
@@ -186,13 +183,13 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     let written = writers.stop()?;
     let at = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
     std::thread::sleep(Duration::from_secs(2));
-    let primary = if cluster.shape.kind == Kind::Replication {
+    let primary = if cluster.shape.kind == ClusterKind::Replication {
         crate::switchover::primary(stage)?
     } else {
         0
     };
     rotate_logs()?;
-    cluster.sql(primary, &format!("DROP TABLE {DATABASE}.w0"))?;
+    cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
 
     ensure!(says(
         &run(&["backup", "verify", local, "--level", "prepare"])?,
@@ -215,34 +212,35 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     ];
     if cluster.sql(primary, "SELECT @@log_bin")? == "1" {
         done(stage, &[&restore[..], &["--to-time", &at]].concat(), 0)?;
-        oracle::check(cluster, &written.acknowledged)?;
+        oracle::check_final_state(cluster, &written.acknowledged)?;
     } else {
         let refused = done(stage, &[&restore[..], &["--to-time", &at]].concat(), 5)?;
         ensure!(refused.stderr.contains("binary log"), "{}", told(&refused));
         done(stage, &restore, 0)?;
-        oracle::check(cluster, &first)?;
+        oracle::check_final_state(cluster, &first)?;
     }
     let took = began.elapsed();
     cluster.kubectl(&["delete", "pvc", "backups", "--wait=false"])?;
     cluster.wait_healthy(SOON)?;
     stage.status(&Expected::default())?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a table is dropped, and a physical backup from before is restored".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "every row that was acknowledged before the table was dropped is there again; clients waited {:.2} s at most while the \
              backups were made",
             written.longest_gap.as_secs_f32()
         ),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// What each method costs the writers: rows per second, and the longest time without an acknowledgement.
+/// What each method costs the writers: rows per second, and the longest time without an
+/// acknowledgement.
 pub fn beside_writers(stage: &Stage) -> Result<()> {
     add_large_table(stage)?;
     let log = stage.folder.join("acknowledged");
-    let writers = Writers::steady(
+    let writers = Writers::start_steady(
         &stage.cluster,
         &open_member(stage),
         WRITERS,
@@ -270,12 +268,12 @@ pub fn beside_writers(stage: &Stage) -> Result<()> {
         ));
     }
     let written = writers.stop()?.acknowledged;
-    oracle::check(&stage.cluster, &written)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written)?;
+    stage.record(TrialRecord {
         fault: "none: backups beside writers".to_owned(),
-        did: figures.join("; "),
-        took: None,
-        acknowledged: Some(written.rows()),
+        plugin_actions: figures.join("; "),
+        duration: None,
+        acknowledged_rows: Some(written.row_count()),
     })
 }
 
@@ -323,9 +321,10 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
             .map(drop)
     })?;
     let written = writing(stage)?.0.stop()?.acknowledged;
-    let (mut took, mut runs) = (Duration::ZERO, vec!["backup/yearly"]);
+    let mut took = Duration::ZERO;
+    let mut runs = vec!["backup/yearly"];
     // It copies replicas only.
-    if stage.cluster.shape.kind == Kind::Replication {
+    if stage.cluster.shape.kind == ClusterKind::Replication {
         runs.extend(["physicalbackup/snap", "physicalbackup/model"]);
     }
     for run in runs {
@@ -372,17 +371,17 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
         "backups.k8s.mariadb.com,physicalbackups.k8s.mariadb.com",
         "--all",
     ])?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: mariadb-operator is asked for backups".to_owned(),
-        did: "waited for their end, reported the one that failed, and restored the others"
+        plugin_actions: "waited for their end, reported the one that failed, and restored the others"
             .to_owned(),
-        took: Some(took),
-        acknowledged: None,
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }
 
 /// From `backup show` to the files, as a user finds them.
-fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Result<()> {
+fn restore_those_of_the_operator(stage: &Stage, written: &AcknowledgedRows) -> Result<()> {
     let document = |args: &[&str], exit| {
         Ok::<Value, anyhow::Error>(serde_json::from_str(
             &done(stage, &[args, &["-o", "json"]].concat(), exit)?.stdout,
@@ -397,7 +396,7 @@ fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Resul
         .collect();
     ensure!(
         good.len()
-            == if stage.cluster.shape.kind == Kind::Replication {
+            == if stage.cluster.shape.kind == ClusterKind::Replication {
                 3
             } else {
                 1
@@ -421,7 +420,7 @@ fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Resul
         };
         stage.cluster.sql(
             crate::restore::writable(stage)?,
-            &format!("DROP TABLE {DATABASE}.w0"),
+            &format!("DROP TABLE {WRITER_DATABASE}.w0"),
         )?;
         let method = if name.contains(".xb") {
             "physical"
@@ -435,7 +434,7 @@ fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Resul
             ],
             0,
         )?;
-        oracle::check(&stage.cluster, written)?;
+        oracle::check_final_state(&stage.cluster, written)?;
     }
     Ok(())
 }
@@ -508,36 +507,32 @@ pub fn cut(stage: &Stage) -> Result<()> {
     );
     let took = began.elapsed();
     cluster.wait_healthy(SOON * 2)?;
-    cluster.sql(0, &format!("DROP TABLE {DATABASE}.large"))?;
+    cluster.sql(0, &format!("DROP TABLE {WRITER_DATABASE}.large"))?;
     cluster.kubectl(&["delete", "pvc", "cut", "--wait=false"])?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the server or the plugin is killed while a backup is made, or its volume is full"
             .to_owned(),
-        did: "reported the failure; no part of a backup has the name of one".to_owned(),
-        took: Some(took),
-        acknowledged: None,
+        plugin_actions: "reported the failure; no part of a backup has the name of one".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }
 
 /// The plugin is killed while the databases are being replaced.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let (log, backup, before) = (
-        stage.folder.join("killed"),
-        stage.folder.join("older"),
-        stage.folder.join("newer"),
-    );
-    let (backup, before) = (
-        backup.to_str().context("a path")?,
-        before.to_str().context("a path")?,
-    );
+    let log = stage.folder.join("killed");
+    let backup = stage.folder.join("older");
+    let before = stage.folder.join("newer");
+    let backup = backup.to_str().context("a path")?;
+    let before = before.to_str().context("a path")?;
     done(
         stage,
         &["backup", "create", "db", "--to", backup, PATIENT],
         0,
     )?;
-    let writers = Writers::resting(
+    let writers = Writers::start_with_delay(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         WRITERS,
         Duration::from_millis(2),
         &log,
@@ -564,12 +559,12 @@ pub fn killed(stage: &Stage) -> Result<()> {
         is_swapped,
     )?;
     done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "the plugin is killed during a restore".to_owned(),
-        did: "`operation abort` swapped the former tables back".to_owned(),
-        took: Some(began.elapsed()),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "`operation abort` swapped the former tables back".to_owned(),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -584,41 +579,42 @@ pub fn create_claim(stage: &Stage, name: &str) -> Result<()> {
 pub fn add_large_table(stage: &Stage) -> Result<()> {
     stage.cluster.sql(
         0,
-        &format!("CREATE OR REPLACE TABLE {DATABASE}.large (b BLOB) ENGINE=InnoDB"),
+        &format!("CREATE OR REPLACE TABLE {WRITER_DATABASE}.large (b BLOB) ENGINE=InnoDB"),
     )?;
     for _ in 0..4 {
         stage
             .cluster
-            .sql(0, &format!("INSERT INTO {DATABASE}.large SELECT RANDOM_BYTES(1024) FROM {DATABASE}.seq_1_to_25000"))?;
+            .sql(0, &format!("INSERT INTO {WRITER_DATABASE}.large SELECT RANDOM_BYTES(1024) FROM {WRITER_DATABASE}.seq_1_to_25000"))?;
     }
     Ok(())
 }
 
 /// Writers that have written some rows, and these rows.
-pub fn writing(stage: &Stage) -> Result<(Writers, Acknowledged)> {
-    let (log, cluster) = (stage.folder.join("acknowledged"), &stage.cluster);
-    let writers = Writers::resting(
-        cluster,
-        &open_member(stage),
-        WRITERS,
-        Duration::from_millis(20),
-        &log,
-    )?;
+pub fn writing(stage: &Stage) -> Result<(Writers, AcknowledgedRows)> {
+    writing_to(stage, &open_member(stage))
+}
+
+/// Starts writers on `target`, and returns them with their first rows.
+pub fn writing_to(stage: &Stage, target: &WriteTarget) -> Result<(Writers, AcknowledgedRows)> {
+    let log = stage.folder.join("acknowledged");
+    let cluster = &stage.cluster;
+    let writers =
+        Writers::start_with_delay(cluster, target, WRITERS, Duration::from_millis(20), &log)?;
     Ok((writers, first_rows(&log)?))
 }
 
-fn open_member(stage: &Stage) -> Target {
-    if stage.cluster.shape.kind == Kind::Replication {
-        Target::Writable
+fn open_member(stage: &Stage) -> WriteTarget {
+    if stage.cluster.shape.kind == ClusterKind::Replication {
+        WriteTarget::Writable
     } else {
-        Target::Any
+        WriteTarget::Any
     }
 }
 
 /// Waits until the writers have written rows, and returns these rows.
-fn first_rows(log: &Path) -> Result<Acknowledged> {
+fn first_rows(log: &Path) -> Result<AcknowledgedRows> {
     wait_until("the writers write", SOON, || {
-        let rows = acknowledged(&fs::read_to_string(log)?).rows();
+        let rows = acknowledged(&fs::read_to_string(log)?).row_count();
         ensure!(rows > 100, "{rows} rows");
         Ok(())
     })?;
@@ -626,7 +622,7 @@ fn first_rows(log: &Path) -> Result<Acknowledged> {
 }
 
 /// The rows in the log of the writers so far.
-fn acknowledged(log: &str) -> Acknowledged {
+fn acknowledged(log: &str) -> AcknowledgedRows {
     let mut rows = vec![BTreeSet::new(); WRITERS];
     for line in log.lines() {
         let row = line.strip_prefix('w').and_then(|line| line.split_once(' '));
@@ -636,11 +632,11 @@ fn acknowledged(log: &str) -> Acknowledged {
             rows[writer].insert(id);
         }
     }
-    Acknowledged(rows)
+    AcknowledgedRows(rows)
 }
 
-/// In an image without `socat`, local backups of both methods are restored as SQL, and copies between
-/// pods travel through exec.
+/// In an image without `socat`, local backups of both methods are restored as SQL, and copies
+/// between pods travel through exec.
 pub fn without_socat(stage: &Stage) -> Result<()> {
     let written = writing(stage)?.0.stop()?.acknowledged;
     for method in ["logical", "physical"] {
@@ -651,13 +647,15 @@ pub fn without_socat(stage: &Stage) -> Result<()> {
             ],
             0,
         )?;
-        stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+        stage
+            .cluster
+            .sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
         done(
             stage,
             &["restore", "db", "--from", method, "--yes", PATIENT],
             0,
         )?;
-        oracle::check(&stage.cluster, &written)?;
+        oracle::check_final_state(&stage.cluster, &written)?;
     }
 
     crate::copies::back_up_and_restore(stage, "the image has no socat")

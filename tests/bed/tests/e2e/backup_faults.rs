@@ -1,4 +1,5 @@
-//! Backups whose storage fails: each failure has its reason, no part counts as a backup, and no lock remains.
+//! Backups whose storage fails: each failure has its reason, no part counts as a backup, and no
+//! lock remains.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -8,11 +9,11 @@ use std::thread;
 
 use anyhow::{Result, ensure};
 use bed::cache::Cache;
-use bed::components::minio;
-use bed::progress::Progress;
+use bed::components::ensure_minio;
+use bed::progress::ProgressReporter;
 use bed::testing::oracle;
-use bed::testing::run::{Ended, run, wait_until};
-use bed::testing::shape::{DATABASE, Kind};
+use bed::testing::run::{ProcessOutput, run_with_timeout, wait_until};
+use bed::testing::shape::{ClusterKind, WRITER_DATABASE};
 
 use crate::backup::{add_large_table, create_claim, writing};
 use crate::operations::{done, kill_when, pods, says, told};
@@ -30,10 +31,8 @@ struct ObjectStore {
 impl ObjectStore {
     /// `year`: in which its certificate expires.
     fn start(folder: &Path, year: i32) -> Result<Self> {
-        let (key, mut certificate) = (
-            rcgen::KeyPair::generate()?,
-            rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?,
-        );
+        let key = rcgen::KeyPair::generate()?;
+        let mut certificate = rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?;
         certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
         fs::create_dir_all(folder.join("objects/shop"))?;
         fs::write(
@@ -42,7 +41,7 @@ impl ObjectStore {
         )?;
         fs::write(folder.join("private.key"), key.serialize_pem())?;
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-        let mut command = Command::new(minio(&Cache::open()?, &Progress::new())?);
+        let mut command = Command::new(ensure_minio(&Cache::open()?, &ProgressReporter::new())?);
         command
             .args([
                 "server",
@@ -97,8 +96,8 @@ impl Drop for ObjectStore {
     }
 }
 
-fn ends(command: Command, exit: i32, word: &str) -> Result<Ended> {
-    let ended = run(command, "", 4 * SOON)?;
+fn ends(command: Command, exit: i32, word: &str) -> Result<ProcessOutput> {
+    let ended = run_with_timeout(command, "", 4 * SOON)?;
     ensure!(
         ended.code == Some(exit) && told(&ended).contains(word) && !told(&ended).contains(KEY),
         "{word}: {}",
@@ -157,7 +156,9 @@ pub fn bucket(stage: &Stage) -> Result<()> {
         0,
         "monday:1",
     )?;
-    stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+    stage
+        .cluster
+        .sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
     ends(
         store.command(
             stage,
@@ -167,14 +168,15 @@ pub fn bucket(stage: &Stage) -> Result<()> {
         0,
         "is running",
     )?;
-    oracle::check(&stage.cluster, &written)?;
+    oracle::check_final_state(&stage.cluster, &written)?;
     stage.said(
         "the object store is killed, has an expired certificate, or rejects the key",
         "the backup failed, with the reason",
     )
 }
 
-/// The storage reports an error, or takes no snapshot and the plugin is killed while it holds the lock.
+/// The storage reports an error, or takes no snapshot and the plugin is killed while it holds the
+/// lock.
 pub fn snapshot(stage: &Stage) -> Result<()> {
     let create = |class| {
         [
@@ -194,15 +196,15 @@ pub fn snapshot(stage: &Stage) -> Result<()> {
     let failed = done(stage, &create("none"), 1)?;
     ensure!(
         failed.stderr.contains("VolumeSnapshotClass")
-            && stage.cluster.get("volumesnapshot/cut").is_err(),
+            && stage.cluster.get_object("volumesnapshot/cut").is_err(),
         "{}",
         told(&failed)
     );
     kill_when(stage, &create("stuck"), |_, _| {
-        stage.cluster.get("volumesnapshot/cut").is_ok()
+        stage.cluster.get_object("volumesnapshot/cut").is_ok()
     })?;
     is_unlocked(stage, 2)?;
-    oracle::check(&stage.cluster, &writers.stop()?.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &writers.stop()?.acknowledged)?;
     ensure!(says(
         &done(stage, &["backup", "list", "volumesnapshot/cut"], 0)?,
         "incomplete"
@@ -235,7 +237,7 @@ pub fn receiver(stage: &Stage) -> Result<()> {
             ensure!(
                 !stage
                     .faults
-                    .processes(&cluster.pod(0)?, "mariadb-dump")?
+                    .find_processes(&cluster.pod(0)?, "mariadb-dump")?
                     .is_empty(),
                 "not yet"
             );
@@ -280,7 +282,7 @@ fn is_unlocked(stage: &Stage, ordinal: u32) -> Result<()> {
             "a dump is running"
         );
         ensure!(
-            stage.cluster.shape.kind != Kind::Galera
+            stage.cluster.shape.kind != ClusterKind::Galera
                 || sql("SHOW STATUS LIKE 'wsrep_desync_count'")?.ends_with('0'),
             "it is desynced"
         );

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::Kind;
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::shape::ClusterKind;
 use serde_json::Value;
 
 use crate::backup::writing;
@@ -15,7 +15,7 @@ use crate::stage::{SOON, Stage};
 const CLAIM: &str = "pvc/scheduled";
 
 /// Runs a command with only the roles of `docs/rbac.md`.
-fn run(stage: &Stage, line: &str) -> Result<Ended> {
+fn run(stage: &Stage, line: &str) -> Result<ProcessOutput> {
     by_the_page(stage, &line.split(' ').collect::<Vec<_>>())
 }
 
@@ -42,7 +42,7 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
     run(stage, &schedule)?;
     let first = list_backups(stage)?;
 
-    if cluster.shape.kind != Kind::Single {
+    if cluster.shape.kind != ClusterKind::Single {
         let last = format!("db-{}", cluster.shape.members - 1);
         cluster.kubectl(&["delete", "pod", &last, "--wait=false"])?;
     }
@@ -71,16 +71,16 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
     let left = cluster.kubectl(&["get", "cronjobs,configmaps", "-o", "name"])?;
     ensure!(!left.contains("db-backup"), "{left}");
     cluster.kubectl(&["delete", CLAIM, "--wait=false"])?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a pod is deleted before a scheduled backup".to_owned(),
-        did: "backed up another server, and then deleted the older backup".to_owned(),
-        took: None,
-        acknowledged: None,
+        plugin_actions: "backed up another server, and then deleted the older backup".to_owned(),
+        duration: None,
+        acknowledged_rows: None,
     })
 }
 
-/// On a cluster without any backup object: a first backup, a schedule, and two restores, after which
-/// nothing has piled up.
+/// On a cluster without any backup object: a first backup, a schedule, and two restores, after
+/// which nothing has piled up.
 pub fn by_the_operator(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let written = writing(stage)?.0.stop()?.acknowledged;
@@ -111,7 +111,7 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
             "restore db --from backup/first --method operator -y --timeout 3m",
         )?;
     }
-    oracle::check(cluster, &written)?;
+    oracle::check_final_state(cluster, &written)?;
     ensure!(
         count("restores.k8s.mariadb.com")? == 1,
         "an earlier Restore is left"
@@ -130,10 +130,11 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
         "--all",
     ])?;
     cluster.kubectl(&["delete", CLAIM, "pvc/first", "--wait=false"])?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: mariadb-operator has no backup object yet".to_owned(),
-        did: "created Backup, PhysicalBackup and Restore objects, and left no copies".to_owned(),
-        took: None,
-        acknowledged: Some(written.rows()),
+        plugin_actions: "created Backup, PhysicalBackup and Restore objects, and left no copies"
+            .to_owned(),
+        duration: None,
+        acknowledged_rows: Some(written.row_count()),
     })
 }

@@ -3,15 +3,16 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::Kind;
+use bed::testing::shape::ClusterKind;
 
 use crate::operations::{done, told};
 use crate::stage::{SOON, Stage};
 use crate::upgrade::PATIENT;
 
-/// On the server that is written. The value is larger than a packet as soon as it is written in hexadecimal.
+/// On the server that is written. The value is larger than a packet as soon as it is written in
+/// hexadecimal.
 const SHARED: [&str; 12] = [
     "CREATE DATABASE odd CHARACTER SET utf8mb4",
     "CREATE TABLE odd.texts (id INT PRIMARY KEY, t VARCHAR(40) CHARACTER SET utf8mb4)",
@@ -43,8 +44,8 @@ const SETTINGS: &str =
 pub fn unusual(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let all: Vec<u32> = (0..u32::try_from(cluster.pods()?.len())?).collect();
-    let is_galera = cluster.shape.kind == Kind::Galera;
-    let primary = if cluster.shape.kind == Kind::Replication {
+    let is_galera = cluster.shape.kind == ClusterKind::Galera;
+    let primary = if cluster.shape.kind == ClusterKind::Replication {
         crate::switchover::primary(stage)?
     } else {
         0
@@ -83,14 +84,10 @@ pub fn unusual(stage: &Stage) -> Result<()> {
     wait_until("every server has the rows", SOON, || same(&before))?;
     let settings = cluster.sql(primary, SETTINGS)?;
 
-    let (backup, saved) = (
-        stage.folder.join("unusual"),
-        stage.folder.join("unusual-before"),
-    );
-    let (backup, saved) = (
-        backup.to_str().context("a path")?,
-        saved.to_str().context("a path")?,
-    );
+    let backup = stage.folder.join("unusual");
+    let saved = stage.folder.join("unusual-before");
+    let backup = backup.to_str().context("a path")?;
+    let saved = saved.to_str().context("a path")?;
     let made = done(
         stage,
         &["backup", "create", "db", "--to", backup, PATIENT],
@@ -136,11 +133,11 @@ pub fn unusual(stage: &Stage) -> Result<()> {
     }
     cluster.sql(primary, "DROP DATABASE odd")?;
     cluster.wait_healthy(SOON)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the databases have what dumps lose: emojis, large values, history, events, a broken view, MyISAM tables"
             .to_owned(),
-        did: "everything but the broken view, which it named, was on every server again".to_owned(),
-        took: Some(took),
-        acknowledged: None,
+        plugin_actions: "everything but the broken view, which it named, was on every server again".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }

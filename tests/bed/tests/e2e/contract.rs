@@ -1,5 +1,5 @@
-//! The steps of the contracts on real servers: the model world has to show the same `status` after each. With `UPDATE_CONTRACT=1` the
-//! states are written instead of compared.
+//! The steps of the contracts on real servers: the model world has to show the same `status` after
+//! each. With `UPDATE_CONTRACT=1` the states are written instead of compared.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::run::wait_until;
 use serde_json::{Value, json};
 
@@ -17,7 +17,8 @@ use crate::status::galera::pc_bootstrap;
 #[path = "../../../contract/reduce.rs"]
 mod reduce;
 
-/// For one step: Galera takes 6 s to notice a network partition, and two members that join one after the other take half a minute.
+/// For one step: Galera takes 6 s to notice a network partition, and two members that join one
+/// after the other take half a minute.
 const SETTLES: Duration = Duration::from_secs(90);
 
 pub fn galera(stage: &Stage) -> Result<()> {
@@ -53,7 +54,7 @@ fn keeps(stage: &Stage, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn act(stage: &Stage, cuts: &mut Vec<Lasting>, action: &str) -> Result<()> {
+fn act(stage: &Stage, cuts: &mut Vec<ActiveFault>, action: &str) -> Result<()> {
     let cluster = &stage.cluster;
     match action.split_whitespace().collect::<Vec<_>>().as_slice() {
         ["start"] => cluster
@@ -79,7 +80,7 @@ fn act(stage: &Stage, cuts: &mut Vec<Lasting>, action: &str) -> Result<()> {
             }
             Ok(())
         }
-        ["heal"] => cuts.drain(..).try_for_each(Lasting::heal),
+        ["heal"] => cuts.drain(..).try_for_each(ActiveFault::heal),
         ["bootstrap", pod] => pc_bootstrap(stage, ordinal(pod)?),
         ["scale", replicas] => cluster
             .kubectl(&["scale", "sts/db", &format!("--replicas={replicas}")])
@@ -147,7 +148,8 @@ fn reaches(stage: &Stage, step: &reduce::Step) -> Result<()> {
     .map(drop)
 }
 
-/// Waits until the state stays the same for 8 s: longer than Galera takes to suspect a member, and twice the period of a probe.
+/// Waits until the state stays the same for 8 s: longer than Galera takes to suspect a member, and
+/// twice the period of a probe.
 fn settled(stage: &Stage) -> Result<Vec<String>> {
     let mut last = Vec::new();
     wait_until("the state stays", SETTLES, || {

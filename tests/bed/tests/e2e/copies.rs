@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bed::testing::oracle;
-use bed::testing::run::Ended;
-use bed::testing::shape::DATABASE;
+use bed::testing::run::ProcessOutput;
+use bed::testing::shape::WRITER_DATABASE;
 
 use crate::backup::{create_claim, writing};
 use crate::operations::{done, told};
@@ -16,7 +16,7 @@ use crate::upgrade::PATIENT;
 
 const PLACE: &str = "pvc/copies/monday";
 
-pub fn run(stage: &Stage, command: &str) -> Result<Ended> {
+pub fn run(stage: &Stage, command: &str) -> Result<ProcessOutput> {
     let args: Vec<&str> = command.split(' ').chain([PATIENT]).collect();
     done(stage, &args, 0)
 }
@@ -40,14 +40,14 @@ pub fn back_up_and_restore(stage: &Stage, reason: &str) -> Result<()> {
         thread::sleep(Duration::from_secs(2));
         expected = written;
     }
-    cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+    cluster.sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
     let restored = run(stage, &restore)?;
 
     for ended in [created, restored] {
         ensure!(ended.stderr.contains(reason), "{}", told(&ended));
     }
     cluster.wait_healthy(SOON)?;
-    oracle::check(cluster, &expected)?;
+    oracle::check_final_state(cluster, &expected)?;
     stage.status(&Expected::default()).map(drop)
 }
 

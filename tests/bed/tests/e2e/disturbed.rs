@@ -1,14 +1,14 @@
-//! Upgrades that another client, or a dead node, disturbs: no acknowledged row is lost, changes of other clients stay, and no further pod
-//! is replaced by a plan that was made for another state.
+//! Upgrades that another client, or a dead node, disturbs: no acknowledged row is lost, changes of
+//! other clients stay, and no further pod is replaced by a plan that was made for another state.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use bed::images::Pair;
-use bed::testing::faults::Lasting;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
+use bed::images::UpgradePair;
+use bed::testing::faults::ActiveFault;
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
 use serde_json::Value;
 
 use crate::operations::{done, says, set, told, until};
@@ -22,8 +22,8 @@ fn disturbed(
     more: &[&str],
     exit: i32,
     disturb: impl FnOnce() -> Result<()>,
-) -> Result<Ended> {
-    let Pair { other, .. } = &stage.images;
+) -> Result<ProcessOutput> {
+    let UpgradePair { other, .. } = &stage.images;
     let args = [
         &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
         more,
@@ -41,9 +41,10 @@ fn disturbed(
     })
 }
 
-/// Another client deletes a pod that is not due, like a drain without a PodDisruptionBudget, and later one that was replaced.
+/// Another client deletes a pod that is not due, like a drain without a PodDisruptionBudget, and
+/// later one that was replaced.
 pub fn pods_deleted(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let began = Instant::now();
     let delete = |pod: &str| {
         stage
@@ -68,28 +69,29 @@ pub fn pods_deleted(stage: &Stage) -> Result<()> {
         &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
         0,
     )?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "somebody deletes db-0 while db-2 is being replaced, and db-2 while db-1 is"
             .to_owned(),
-        did: "waited until all were together again each time, and went on".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "waited until all were together again each time, and went on".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// The server of the new pod hangs before it has joined: the wait for it is limited, and no other pod is replaced meanwhile.
+/// The server of the new pod hangs before it has joined: the wait for it is limited, and no other
+/// pod is replaced meanwhile.
 pub fn never_synced(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let old = stage.cluster.pod(2)?.uid;
     let began = Instant::now();
     let mut took = Duration::ZERO;
-    let mut hangs: Option<Lasting> = None;
+    let mut hangs: Option<ActiveFault> = None;
     let written = under_load(stage, || {
         let ended = disturbed(stage, 2, &["--timeout=90s"], 6, || {
             wait_until("the server of the new pod hangs", SOON, || {
                 let pod = stage.cluster.pod(2)?;
                 ensure!(pod.uid != old, "db-2 is the old pod");
-                hangs = Some(stage.faults.pause(&pod, "mariadbd")?);
+                hangs = Some(stage.faults.pause_process(&pod, "mariadbd")?);
                 Ok(())
             })
             .map(drop)
@@ -112,19 +114,19 @@ pub fn never_synced(stage: &Stage) -> Result<()> {
         &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
         0,
     )?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the server of the new db-2 hangs (SIGSTOP) before it is Synced".to_owned(),
-        did: "gave up after --timeout with the partition closed and the others untouched; when it went on, `operation resume` finished"
+        plugin_actions: "gave up after --timeout with the partition closed and the others untouched; when it went on, `operation resume` finished"
             .to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// A node is drained while another pod is being replaced, and no PodDisruptionBudget prevents it: its member is down until the node is
-/// uncordoned, and no other pod is replaced meanwhile.
+/// A node is drained while another pod is being replaced, and no PodDisruptionBudget prevents it:
+/// its member is down until the node is uncordoned, and no other pod is replaced meanwhile.
 pub fn drained(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let node = stage.cluster.pod(0)?.node()?.to_owned();
     let lax = serde_json::json!({"spec": {"maxUnavailable": 3}}).to_string();
     stage.cluster.kubectl(&[
@@ -173,16 +175,16 @@ pub fn drained(stage: &Stage) -> Result<()> {
         &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
         0,
     )?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "`kubectl drain` of the node of db-0, which no budget holds back, while db-2 is being replaced".to_owned(),
-        did: "waited with the partition where it was until the node could be used again, and went on".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "waited with the partition where it was until the node could be used again, and went on".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// Servers that do not stop within the grace period of their pods: the plugin reports each one, and replaces the next pod only after
-/// `operation resume`.
+/// Servers that do not stop within the grace period of their pods: the plugin reports each one, and
+/// replaces the next pod only after `operation resume`.
 pub fn outstayed(stage: &Stage) -> Result<()> {
     let grace = |seconds: u32| {
         let patch = serde_json::json!({"spec": {"template": {"spec": {"terminationGracePeriodSeconds": seconds}}}}).to_string();
@@ -215,7 +217,7 @@ pub fn outstayed(stage: &Stage) -> Result<()> {
                 told(&ended)
             );
             stops += 1;
-            stage.cluster.look()?;
+            stage.cluster.check_health()?;
             args = vec!["operation", "resume", "db", "--yes", PATIENT];
         }
     })?;
@@ -223,17 +225,17 @@ pub fn outstayed(stage: &Stage) -> Result<()> {
     ensure!(stops > 0, "every server stopped within a second");
     whole(stage, &written, 0)?;
     grace(30)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "`restart` of every pod, while writers write; the grace period is 1 s, too short for a server to stop".to_owned(),
-        did: format!("said so of {stops} of the 3 pods (MDB743), with all together again, and went on at `operation resume`"),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: format!("said so of {stops} of the 3 pods (MDB743), with all together again, and went on at `operation resume`"),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// A pipeline sets the image of its repository again.
 pub fn image_set_back(stage: &Stage) -> Result<()> {
-    let Pair { newest, .. } = &stage.images;
+    let UpgradePair { newest, .. } = &stage.images;
     let container = stage.cluster.shape.layout().container;
     let began = Instant::now();
     let mut took = Duration::ZERO;
@@ -258,7 +260,8 @@ pub fn image_set_back(stage: &Stage) -> Result<()> {
         let now = partition(&set(stage)?);
         ensure!(now >= 1, "the partition is {now}: others would be replaced");
         done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
-        // Kubernetes returns db-2 to the image that the set names again: no partition holds that pod back.
+        // Kubernetes returns db-2 to the image that the set names again: no partition holds that
+        // pod back.
         stage.cluster.wait_healthy(SOON * 2)?;
         done(
             stage,
@@ -270,17 +273,17 @@ pub fn image_set_back(stage: &Stage) -> Result<()> {
     are(stage, [newest; 3])?;
     whole(stage, &written, partition(&set(stage)?))?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a pipeline sets the old image again while db-2 is being replaced".to_owned(),
-        did: "stopped there with the partition closed, and overwrote nothing".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "stopped there with the partition closed, and overwrote nothing".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// An autoscaler changes the number of replicas.
 pub fn scaled(stage: &Stage) -> Result<()> {
-    let Pair { newest, .. } = &stage.images;
+    let UpgradePair { newest, .. } = &stage.images;
     let began = Instant::now();
     let mut took = Duration::ZERO;
     let to = |replicas: &str| {
@@ -306,23 +309,25 @@ pub fn scaled(stage: &Stage) -> Result<()> {
     are(stage, [newest; 3])?;
     whole(stage, &written, 0)?;
     tell(&written);
-    let claim = format!("pvc/{}-db-3", stage.cluster.shape.layout().claim);
+    let claim = format!("pvc/{}-db-3", stage.cluster.shape.layout().claim_name);
     stage.cluster.kubectl(&["delete", &claim])?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "an autoscaler adds a member while db-2 is being replaced".to_owned(),
-        did:
+        plugin_actions:
             "stopped there with the partition closed; `operation abort` brought the old image back"
                 .to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// Row 32: the volume of one member is nearly full. After a restart, its server might not start.
 pub fn no_room(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let node = stage.cluster.pod(2)?.node()?.to_owned();
-    let filled = stage.faults.fill(&node, &stage.cluster.volume(2)?, 0.96)?;
+    let filled = stage
+        .faults
+        .fill_volume(&node, &stage.cluster.volume_path(2)?, 0.96)?;
     let before = set(stage)?["metadata"]["generation"].clone();
     let refused = done(
         stage,
@@ -348,9 +353,10 @@ pub fn no_room(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The node of the pod that is being replaced dies; the pod cannot run elsewhere, because its volume is on that node.
+/// The node of the pod that is being replaced dies; the pod cannot run elsewhere, because its
+/// volume is on that node.
 pub fn node_lost(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let node = stage.cluster.pod(2)?.node()?.to_owned();
     let mut off = None;
     let began = Instant::now();
@@ -373,11 +379,11 @@ pub fn node_lost(stage: &Stage) -> Result<()> {
     are(stage, [other; 3])?;
     whole(stage, &written, 0)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the node of db-2 dies while db-2 is being replaced".to_owned(),
-        did: "gave up after --timeout with the partition closed and the others untouched; when the node was back, `operation resume` finished"
+        plugin_actions: "gave up after --timeout with the partition closed and the others untouched; when the node was back, `operation resume` finished"
             .to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::reliability::Record;
-use bed::testing::shape::Kind;
+use bed::testing::reliability::TrialRecord;
+use bed::testing::shape::ClusterKind;
 
 use crate::operations::told;
 use crate::stage::{Expected, SOON, Stage};
@@ -16,7 +16,8 @@ use crate::upgrade::PATIENT;
 /// Long enough for an upgrade of three pods on a busy machine.
 const LONG: Duration = Duration::from_secs(400);
 
-/// In an order in which each command finds what it needs, with the expected exit codes. `$` stands for another command of the shell.
+/// In an order in which each command finds what it needs, with the expected exit codes. `$` stands
+/// for another command of the shell.
 const GALERA: &[(&str, &[i32])] = &[
     ("status", &[0]),
     // Other clusters of the bed may be in any state.
@@ -130,7 +131,7 @@ pub fn typed(stage: &Stage) -> Result<()> {
         "no trial runs these commands of the documents: {unknown:#?}"
     );
 
-    let script = if stage.cluster.shape.kind == Kind::Galera {
+    let script = if stage.cluster.shape.kind == ClusterKind::Galera {
         GALERA
     } else {
         REPLICATION
@@ -147,11 +148,11 @@ pub fn typed(stage: &Stage) -> Result<()> {
     }
     stage.cluster.wait_healthy(SOON)?;
     stage.status(&Expected::default())?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: the commands of the runbooks, as they stand there".to_owned(),
-        did: format!("{} commands ended as the runbooks say", script.len()),
-        took: Some(began.elapsed()),
-        acknowledged: None,
+        plugin_actions: format!("{} commands ended as the runbooks say", script.len()),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: None,
     })
 }
 
@@ -204,7 +205,8 @@ pub fn words(line: &str) -> Vec<String> {
         .collect()
 }
 
-/// The text after `kubectl mariadb` in the README, the runbooks and the pages about operations and installation.
+/// The text after `kubectl mariadb` in the README, the runbooks and the pages about operations and
+/// installation.
 fn shown() -> Result<BTreeSet<String>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut pages = vec![

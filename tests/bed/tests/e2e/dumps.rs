@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::{DATABASE, Kind};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::shape::{ClusterKind, WRITER_DATABASE};
 
-use crate::backup::writing;
+use crate::backup::{writing, writing_to};
 use crate::operations::{begin, done, kill_at, says, signal, told};
 use crate::restore::writable;
 use crate::stage::{SOON, Stage};
 use crate::upgrade::PATIENT;
+use bed::testing::writers::WriteTarget;
 
 const CLIENT: &str = "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; mariadb -uroot --comments --default-character-set=utf8mb4";
 const DATABASES: &str = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#%' \
@@ -90,7 +91,7 @@ fn ensure_every_server_has(stage: &Stage, expected: &str, after: &str) -> Result
     Ok(())
 }
 
-fn restore(stage: &Stage, file: &Path, flags: &[&str], exit: i32) -> Result<Ended> {
+fn restore(stage: &Stage, file: &Path, flags: &[&str], exit: i32) -> Result<ProcessOutput> {
     for name in ["saved", "saved.json", "saved.2", "saved.2.json"] {
         let _ = fs::remove_file(stage.folder.join(name));
     }
@@ -163,7 +164,7 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
         0,
     )?;
     let backup = stage.folder.join("whole");
-    let (writers, _) = writing(stage)?;
+    let (writers, _) = writing_to(stage, &WriteTarget::Pod(primary))?;
 
     cluster.sql(
         primary,
@@ -182,8 +183,6 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
 
     let ended = restore(stage, &backup, &["-D", "shop", "--into", "copy"], 0)?;
     ensure!(ended.stderr.contains("app@%"), "{}", told(&ended));
-    // A replica grants a new routine to its definer, and DROP DATABASE would leave that grant.
-    cluster.sql(primary, "DROP PROCEDURE copy.order_count")?;
     let copied = cluster.sql(
         primary,
         "GRANT SELECT ON copy.* TO app; INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
@@ -193,17 +192,17 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
 
     let written = writers.stop()?;
     drop_databases(stage)?;
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     ensure!(
-        written.errors == 0,
-        "writers of {DATABASE} had errors: {:?}",
+        written.error_count == 0,
+        "writers of {WRITER_DATABASE} had errors: {:?}",
         written.error_codes
     );
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a table, a database and a copy are restored while clients write to another database".to_owned(),
-        did: "foreign keys, sequences, triggers and grants were as before on every server; no write failed".to_owned(),
-        took: None,
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "foreign keys, sequences, triggers and grants were as before on every server; no write failed".to_owned(),
+        duration: None,
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -240,7 +239,7 @@ pub fn rejected(stage: &Stage) -> Result<()> {
         ensure!(message.contains(error), "{}", told(&ended));
         ensure_every_server_has(stage, &before, statement)?;
     }
-    if stage.cluster.shape.kind == Kind::Galera {
+    if stage.cluster.shape.kind == ClusterKind::Galera {
         restore(stage, &fixture("galera-sequence.sql"), &[], 1)?;
         ensure_every_server_has(stage, &before, "a sequence with a cache")?;
     }
@@ -271,20 +270,29 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
     done(
         stage,
         &[
-            "backup", "create", "db", "-D", DATABASE, "--to", "older", PATIENT,
+            "backup",
+            "create",
+            "db",
+            "-D",
+            WRITER_DATABASE,
+            "--to",
+            "older",
+            PATIENT,
         ],
         0,
     )?;
     let mut blocker = cluster.connect(&cluster.pod(writable(stage)?)?)?;
-    blocker.query_drop(format!("USE {DATABASE}; BEGIN; SELECT COUNT(*) FROM w0"))?;
+    blocker.query_drop(format!(
+        "USE {WRITER_DATABASE}; BEGIN; SELECT COUNT(*) FROM w0"
+    ))?;
 
     let ended = restore(stage, &stage.folder.join("older"), &[], 0)?;
     ensure!(says(&ended, "What was replaced is in"), "{}", told(&ended));
     let mut written = writers.stop()?;
-    oracle::check(cluster, &first)?;
+    oracle::check_final_state(cluster, &first)?;
     let longest_gap = written.longest_gap;
     ensure!(
-        longest_gap < Duration::from_secs(10),
+        longest_gap < Duration::from_secs(5),
         "no write for {longest_gap:?}"
     );
 
@@ -296,21 +304,22 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
         &["--into", "replaced"],
         0,
     )?;
-    let rows = written.acknowledged.rows();
+    let rows = written.acknowledged.row_count();
     for (writer, ids) in written.acknowledged.0.iter_mut().enumerate() {
-        let query =
-            format!("SELECT id FROM {DATABASE}.w{writer} UNION SELECT id FROM replaced.w{writer}");
+        let query = format!(
+            "SELECT id FROM {WRITER_DATABASE}.w{writer} UNION SELECT id FROM replaced.w{writer}"
+        );
         for id in cluster.sql(writable(stage)?, &query)?.lines() {
             ids.remove(&id.parse()?);
         }
         ensure!(ids.is_empty(), "rows of writer {writer} are lost: {ids:?}");
     }
     cluster.sql(writable(stage)?, "DROP DATABASE replaced")?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a database is restored while clients write to it, and a transaction is open".to_owned(),
-        did: format!("every acknowledged row was in use or in the saved file; the longest wait was {longest_gap:.1?}"),
-        took: None,
-        acknowledged: Some(rows),
+        plugin_actions: format!("every acknowledged row was in use or in the saved file; the longest wait was {longest_gap:.1?}"),
+        duration: None,
+        acknowledged_rows: Some(rows),
     })
 }
 
@@ -322,7 +331,8 @@ pub fn interrupted(stage: &Stage) -> Result<()> {
     let before = contents(stage, primary)?;
 
     let first_machine = stage.folder.join("first");
-    let (dump, saved) = (first_machine.join("dump"), first_machine.join("saved"));
+    let dump = first_machine.join("dump");
+    let saved = first_machine.join("saved");
     let begin_restore = |seconds: u32| {
         fs::create_dir_all(&first_machine)?;
         let statements = format!(

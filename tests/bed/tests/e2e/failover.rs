@@ -1,4 +1,5 @@
-//! `failover` under writers: the primary hangs, crashes, is deleted or partitioned, or its node is off.
+//! `failover` under writers: the primary hangs, crashes, is deleted or partitioned, or its node is
+//! off.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,12 +7,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::DATABASE;
-use bed::testing::writers::{Target, Writers};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::shape::WRITER_DATABASE;
+use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 
 use crate::operations::{done, says, told};
@@ -38,15 +39,16 @@ struct Promoted {
     new: u32,
     /// From the start of the command until the new primary was writable.
     after: Duration,
-    ended: Ended,
+    ended: ProcessOutput,
 }
 
 impl<'a> Outage<'a> {
     fn begin(stage: &'a Stage) -> Result<Self> {
-        let (old, log) = (primary(stage)?, stage.folder.join("acknowledged"));
-        let writers = Writers::steady(
+        let old = primary(stage)?;
+        let log = stage.folder.join("acknowledged");
+        let writers = Writers::start_steady(
             &stage.cluster,
-            &Target::Writable,
+            &WriteTarget::Writable,
             WRITERS,
             Duration::from_millis(4),
             &log,
@@ -61,7 +63,7 @@ impl<'a> Outage<'a> {
     }
 
     /// Runs the command, and watches the replicas meanwhile.
-    fn promote(&self, command: impl FnOnce() -> Result<Ended> + Send) -> Result<Promoted> {
+    fn promote(&self, command: impl FnOnce() -> Result<ProcessOutput> + Send) -> Result<Promoted> {
         let cluster = &self.stage.cluster;
         let connect = |ordinal| Ok((ordinal, cluster.connect(&cluster.pod(ordinal)?)?));
         let mut replicas = self
@@ -69,9 +71,11 @@ impl<'a> Outage<'a> {
             .into_iter()
             .map(connect)
             .collect::<Result<Vec<_>>>()?;
-        let (began, mut writable) = (Instant::now(), None);
+        let began = Instant::now();
+        let mut writable = None;
         let ended = thread::scope(|scope| {
-            let (command, mut is_over) = (scope.spawn(command), false);
+            let command = scope.spawn(command);
+            let mut is_over = false;
             while writable.is_none() && !is_over {
                 is_over = command.is_finished();
                 thread::sleep(Duration::from_millis(50));
@@ -95,10 +99,12 @@ impl<'a> Outage<'a> {
         Ok(Promoted { new, after, ended })
     }
 
-    /// When the old primary is back, the plugin saves exactly the rows that only it has. With them, every acknowledged row is there.
-    /// Returns their number.
+    /// When the old primary is back, the plugin saves exactly the rows that only it has. With them,
+    /// every acknowledged row is there. Returns their number.
     fn end(self, fault: &str, promoted: &Promoted) -> Result<usize> {
-        let (stage, old, new) = (self.stage, self.old, promoted.new);
+        let stage = self.stage;
+        let old = self.old;
+        let new = promoted.new;
         let written = self.writers.stop()?;
         wait_until("the old primary is back", 3 * SOON, || {
             rows(stage, old).map(drop)
@@ -133,27 +139,27 @@ impl<'a> Outage<'a> {
             without_its_own(stage, old)?;
         }
         led_by(stage, new)?;
-        oracle::check(&stage.cluster, &written.acknowledged)?;
-        let did = format!(
+        oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+        let plugin_actions = format!(
             "`failover` promoted a replica; {} rows that only the old primary had were saved",
             missing.len()
         );
         eprintln!(
-            "         {}: writable after {:.1} s; {did}",
+            "         {}: writable after {:.1} s; {plugin_actions}",
             stage.trial,
             promoted.after.as_secs_f32()
         );
-        stage.record(Record {
+        stage.record(TrialRecord {
             fault: fault.to_owned(),
-            did,
-            took: Some(promoted.after),
-            acknowledged: Some(written.acknowledged.rows()),
+            plugin_actions,
+            duration: Some(promoted.after),
+            acknowledged_rows: Some(written.acknowledged.row_count()),
         })?;
         Ok(missing.len())
     }
 
     /// A network partition between the primary and its replicas.
-    fn partition(&self) -> Result<Vec<Lasting>> {
+    fn partition(&self) -> Result<Vec<ActiveFault>> {
         let pod = |ordinal| self.stage.cluster.pod(ordinal);
         self.stage.faults.partition(
             &[&pod(self.old)?],
@@ -165,7 +171,7 @@ impl<'a> Outage<'a> {
 /// Writer and id of each row on a server.
 fn rows(stage: &Stage, ordinal: u32) -> Result<BTreeSet<(usize, u64)>> {
     let tables: Vec<String> = (0..WRITERS)
-        .map(|writer| format!("SELECT {writer}, id FROM {DATABASE}.w{writer}"))
+        .map(|writer| format!("SELECT {writer}, id FROM {WRITER_DATABASE}.w{writer}"))
         .collect();
     Ok(stage
         .cluster
@@ -187,9 +193,11 @@ fn inserted(sql: &str) -> BTreeSet<(usize, u64)> {
     sql.lines().filter_map(row).collect()
 }
 
-/// The file that the failover has saved; or that of `backup errant`, if the old primary came back later.
-fn saved(stage: &Stage, old: u32, failover: &Ended) -> Result<String> {
-    let (pod, later) = (format!("db-{old}"), format!("db-{old}-errant.sql"));
+/// The file that the failover has saved; or that of `backup errant`, if the old primary came back
+/// later.
+fn saved(stage: &Stage, old: u32, failover: &ProcessOutput) -> Result<String> {
+    let pod = format!("db-{old}");
+    let later = format!("db-{old}-errant.sql");
     let file = if says(failover, &format!("{pod} does not run")) {
         done(
             stage,
@@ -212,7 +220,7 @@ pub fn hung(stage: &Stage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let paused = stage
         .faults
-        .pause(&stage.cluster.pod(outage.old)?, "mariadbd")?;
+        .pause_process(&stage.cluster.pod(outage.old)?, "mariadbd")?;
     let promoted = outage.promote(|| by_the_page(stage, FAILOVER))?;
     drop(paused);
     outage
@@ -220,13 +228,14 @@ pub fn hung(stage: &Stage) -> Result<()> {
         .map(drop)
 }
 
-/// The server is killed with transactions that no replica has, and crash-loops until its redo log is put back.
+/// The server is killed with transactions that no replica has, and crash-loops until its redo log
+/// is put back.
 pub fn killed(stage: &Stage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let pod = stage.cluster.pod(outage.old)?;
     let volume = stage
         .faults
-        .on_node(pod.node()?, &stage.cluster.volume(outage.old)?)?;
+        .host_path(pod.node()?, &stage.cluster.volume_path(outage.old)?)?;
     for replica in outage.replicas {
         stage.cluster.sql(replica, "STOP SLAVE IO_THREAD")?;
     }
@@ -242,10 +251,13 @@ pub fn killed(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// The pod is deleted, and its successor cannot be created. One replica has received little, and the other one has applied little.
+/// The pod is deleted, and its successor cannot be created. One replica has received little, and
+/// the other one has applied little.
 pub fn deleted(stage: &Stage) -> Result<()> {
-    let (outage, cluster) = (Outage::begin(stage)?, &stage.cluster);
-    let ([behind, best], pod) = (outage.replicas, cluster.pod(outage.old)?);
+    let outage = Outage::begin(stage)?;
+    let cluster = &stage.cluster;
+    let [behind, best] = outage.replicas;
+    let pod = cluster.pod(outage.old)?;
     cluster.sql(best, "STOP SLAVE SQL_THREAD")?;
     cluster.sql(behind, "STOP SLAVE IO_THREAD")?;
     // No other pod may be created in this namespace.
@@ -273,17 +285,21 @@ pub fn deleted(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// The replicas apply slowly, so that the old primary is back before one of them has caught up: then no row is lost.
+/// The replicas apply slowly, so that the old primary is back before one of them has caught up:
+/// then no row is lost.
 pub fn backlog(stage: &Stage) -> Result<()> {
-    let (outage, cluster) = (Outage::begin(stage)?, &stage.cluster);
+    let outage = Outage::begin(stage)?;
+    let cluster = &stage.cluster;
     let mut locks = Vec::new();
     for replica in outage.replicas {
         let mut connection = cluster.connect(&cluster.pod(replica)?)?;
-        connection.query_drop(format!("LOCK TABLES {DATABASE}.w0 READ"))?;
+        connection.query_drop(format!("LOCK TABLES {WRITER_DATABASE}.w0 READ"))?;
         locks.push(connection);
     }
     thread::sleep(Duration::from_secs(2));
-    let paused = stage.faults.pause(&cluster.pod(outage.old)?, "mariadbd")?;
+    let paused = stage
+        .faults
+        .pause_process(&cluster.pod(outage.old)?, "mariadbd")?;
     let old = outage.old;
     let promoted = thread::scope(|scope| {
         scope.spawn(move || {
@@ -337,7 +353,7 @@ pub fn partitioned(stage: &Stage) -> Result<()> {
         Ok(())
     })?;
     let promoted = outage.promote(|| done(stage, &[FAILOVER, &[&accept]].concat(), 0))?;
-    partition.into_iter().try_for_each(Lasting::heal)?;
+    partition.into_iter().try_for_each(ActiveFault::heal)?;
     ensure!(
         outage.end("the primary is partitioned from its replicas", &promoted)? > 0,
         "the fault lost nothing"
@@ -345,8 +361,8 @@ pub fn partitioned(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// The node of the primary is off, and the command begins before Kubernetes has noticed. A node that does not respond may still run, so the
-/// user has to mark it as off.
+/// The node of the primary is off, and the command begins before Kubernetes has noticed. A node
+/// that does not respond may still run, so the user has to mark it as off.
 pub fn node_off(stage: &Stage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let node = stage.cluster.pod(outage.old)?.node()?.to_owned();
@@ -378,8 +394,9 @@ pub fn node_off(stage: &Stage) -> Result<()> {
         .map(drop)
 }
 
-/// Of two servers the primary hangs. When it is back, it has transactions of its own and no replication account: it gets a copy of the new
-/// primary, with the account that this one had, and with the file that the probes of the official image need.
+/// Of two servers the primary hangs. When it is back, it has transactions of its own and no
+/// replication account: it gets a copy of the new primary, with the account that this one had, and
+/// with the file that the probes of the official image need.
 pub fn of_two(stage: &Stage) -> Result<()> {
     const PROBES: &str = ".my-healthcheck.cnf";
     let cluster = &stage.cluster;
@@ -388,7 +405,7 @@ pub fn of_two(stage: &Stage) -> Result<()> {
     wait_until("the replica has the table", SOON, || {
         cluster.sql(1, "SELECT COUNT(*) FROM trial.two").map(drop)
     })?;
-    let paused = stage.faults.pause(&cluster.pod(0)?, "mariadbd")?;
+    let paused = stage.faults.pause_process(&cluster.pod(0)?, "mariadbd")?;
     done(stage, &["failover", "db", "--yes", "--pod-timeout=3s"], 0)?;
     drop(paused);
     wait_until("db-0 is back", SOON, || {
@@ -417,12 +434,13 @@ pub fn of_two(stage: &Stage) -> Result<()> {
     })?;
     let probes = cluster.exec(0, &format!("cat {datadir}/{PROBES}"), "")?;
     ensure!(probes.stdout.contains("# of db-1"), "{probes:?}");
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "of two servers the primary hangs, and comes back with transactions of its own"
             .to_owned(),
-        did: "`failover` promoted the other one, and `rebuild` made the old one its replica"
-            .to_owned(),
-        took: Some(took),
-        acknowledged: None,
+        plugin_actions:
+            "`failover` promoted the other one, and `rebuild` made the old one its replica"
+                .to_owned(),
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }

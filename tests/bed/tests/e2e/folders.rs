@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use bed::testing::oracle;
-use bed::testing::shape::{DATABASE, Kind};
+use bed::testing::shape::{ClusterKind, WRITER_DATABASE};
 
 use crate::backup::writing;
 use crate::operations::{done, says, told};
@@ -13,7 +13,8 @@ use crate::upgrade::PATIENT;
 /// file that `DROP DATABASE` would delete, and one whose name mariadb-backup cannot exclude.
 const FILES: [&str; 3] = [".snapshot/hourly", "certs/key.bak", "old data/notes"];
 
-/// Backups of both methods are restored, and a replica is rebuilt twice. The folders stay as they are.
+/// Backups of both methods are restored, and a replica is rebuilt twice. The folders stay as they
+/// are.
 pub fn are_left_alone(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let for_each_file = |script: &str| {
@@ -49,7 +50,7 @@ pub fn are_left_alone(stage: &Stage) -> Result<()> {
         done(stage, &["backup", "verify", method, "--level", "start"], 0)?;
         cluster.sql(
             crate::restore::writable(stage)?,
-            &format!("DROP TABLE {DATABASE}.w0"),
+            &format!("DROP TABLE {WRITER_DATABASE}.w0"),
         )?;
         done(
             stage,
@@ -59,15 +60,15 @@ pub fn are_left_alone(stage: &Stage) -> Result<()> {
             0,
         )?;
         cluster.wait_healthy(SOON)?;
-        oracle::check(cluster, &written)?;
+        oracle::check_final_state(cluster, &written)?;
     }
 
-    if cluster.shape.kind == Kind::Replication {
+    if cluster.shape.kind == ClusterKind::Replication {
         for _ in 0..2 {
             done(stage, &["rebuild", "db-2", "--yes", PATIENT], 0)?;
         }
         cluster.wait_healthy(SOON)?;
-        oracle::check(cluster, &written)?;
+        oracle::check_final_state(cluster, &written)?;
     }
     for_each_file(r#"grep -q kept "$file""#)
 }

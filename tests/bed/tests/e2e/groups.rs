@@ -1,5 +1,5 @@
-//! Trials in groups: trials of one group share a cluster and run one after the other; groups run in parallel.
-//! A group that touches nodes has the bed to itself.
+//! Trials in groups: trials of one group share a cluster and run one after the other; groups run in
+//! parallel. A group that touches nodes has the bed to itself.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,13 +11,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
-use bed::testing::cluster::Cluster;
-use bed::testing::faults::Faults;
-use bed::testing::keep;
-use bed::testing::passed::Passed;
+use bed::testing::artifacts;
+use bed::testing::cluster::TestCluster;
+use bed::testing::faults::FaultInjector;
+use bed::testing::passed::PassedTrials;
 use bed::testing::plugin::Plugin;
 use bed::testing::reliability;
-use bed::testing::shape::Shape;
+use bed::testing::shape::ClusterShape;
 use bed::{Bed, images};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
@@ -29,7 +29,7 @@ const START: Duration = Duration::from_secs(240);
 const RECOVERY: Duration = Duration::from_secs(150);
 
 pub struct Group {
-    pub shape: Shape,
+    pub shape: ClusterShape,
     /// Faults of nodes or of the API server: no other group runs meanwhile.
     pub alone: bool,
     pub scenarios: Vec<Scenario>,
@@ -51,7 +51,7 @@ pub struct Run {
     pub bed: Bed,
     pub plugin: Plugin,
     /// `None`: this run is no part of `--all`, and changes no file of the repository.
-    pub passed: Option<Passed>,
+    pub passed: Option<PassedTrials>,
     /// No trial begins after this moment.
     pub until: Option<Instant>,
 }
@@ -87,9 +87,12 @@ pub fn list(catalogue: Vec<Group>, arguments: &Arguments) -> ExitCode {
 pub fn run(run: Run, catalogue: Vec<Group>, clusters: usize, mut arguments: Arguments) -> ExitCode {
     let (trials, queue) = begin(catalogue);
     let queue = Arc::new(Mutex::new(queue));
-    let (run, alone) = (Arc::new(run), Arc::new(RwLock::new(())));
+    let run = Arc::new(run);
+    let alone = Arc::new(RwLock::new(()));
     for _ in 0..clusters {
-        let (run, queue, alone) = (Arc::clone(&run), Arc::clone(&queue), Arc::clone(&alone));
+        let run = Arc::clone(&run);
+        let queue = Arc::clone(&queue);
+        let alone = Arc::clone(&alone);
         thread::spawn(move || {
             let next = || queue.lock().ok()?.pop_front();
             while let Some(work) = next() {
@@ -110,7 +113,8 @@ pub fn run(run: Run, catalogue: Vec<Group>, clusters: usize, mut arguments: Argu
 
 /// Trials that wait for their outcome, and the work that produces it.
 fn begin(catalogue: Vec<Group>) -> (Vec<Trial>, VecDeque<Work>) {
-    let (mut trials, mut queue) = (Vec::new(), VecDeque::new());
+    let mut trials = Vec::new();
+    let mut queue = VecDeque::new();
     for group in catalogue {
         let mut scenarios = Vec::new();
         for scenario in group.scenarios {
@@ -133,7 +137,7 @@ fn begin(catalogue: Vec<Group>) -> (Vec<Trial>, VecDeque<Work>) {
 }
 
 struct Work {
-    shape: Shape,
+    shape: ClusterShape,
     alone: bool,
     scenarios: Vec<(Scenario, Sender<Outcome>)>,
 }
@@ -163,17 +167,17 @@ impl Work {
         end(&mut cluster);
     }
 
-    fn trial(&self, run: &Run, cluster: &mut Option<Cluster>, scenario: &Scenario) -> Outcome {
+    fn trial(&self, run: &Run, cluster: &mut Option<TestCluster>, scenario: &Scenario) -> Outcome {
         let bed = &run.bed;
-        let folder = keep::folder(bed, &scenario.name)?;
-        reliability::forget(bed.layout().root(), &scenario.name);
+        let folder = artifacts::create_artifact_dir(bed, &scenario.name)?;
+        reliability::remove_record(bed.layout().root(), &scenario.name);
         let outcome = self.play(run, cluster, scenario, &folder);
         if let Some(passed) = &run.passed {
-            passed.set(&scenario.name, outcome.is_ok())?;
+            passed.record_result(&scenario.name, outcome.is_ok())?;
         }
         match &outcome {
             Ok(()) => drop(std::fs::remove_dir_all(&folder)),
-            Err(_) => keep::keep(bed, cluster.as_ref(), &folder),
+            Err(_) => artifacts::save_artifacts(bed, cluster.as_ref(), &folder),
         }
         if outcome.is_err() || scenario.spoils {
             end(cluster);
@@ -190,20 +194,19 @@ impl Work {
     fn play(
         &self,
         run: &Run,
-        cluster: &mut Option<Cluster>,
+        cluster: &mut Option<TestCluster>,
         scenario: &Scenario,
         folder: &Path,
     ) -> Result<()> {
         let bed = &run.bed;
         self.fit(bed, cluster)?;
         let cluster = cluster.clone().context("a cluster was started")?;
-        let (trial, root) = (scenario.name.clone(), bed.layout().root().to_owned());
-        let (plugin, faults, folder) = (
-            run.plugin.in_folder(folder),
-            Faults::of(bed),
-            folder.to_owned(),
-        );
-        let images = images::pair(&self.shape.version.to_string())?;
+        let trial = scenario.name.clone();
+        let root = bed.layout().root().to_owned();
+        let plugin = run.plugin.with_working_dir(folder);
+        let faults = FaultInjector::new(bed);
+        let folder = folder.to_owned();
+        let images = images::upgrade_versions(&self.shape.version.to_string())?;
         let stage = Stage {
             trial,
             root,
@@ -223,30 +226,31 @@ impl Work {
     }
 
     /// Provides a healthy cluster: the existing one, or a new one.
-    fn fit(&self, bed: &Bed, cluster: &mut Option<Cluster>) -> Result<()> {
+    fn fit(&self, bed: &Bed, cluster: &mut Option<TestCluster>) -> Result<()> {
         if let Some(there) = cluster {
             there
                 .wait_healthy(RECOVERY)
                 .context("the cluster did not recover from the scenario before")?;
         } else {
-            let new = cluster.insert(Cluster::create(bed, self.shape.clone())?);
-            if let Err(why) = new.settle(START) {
-                // The scheduler may have put the two volumes of a pod on two nodes: such a pod can never start.
+            let new = cluster.insert(TestCluster::create(bed, self.shape.clone())?);
+            if let Err(why) = new.finish_startup(START) {
+                // The scheduler may have put the two volumes of a pod on two nodes: such a pod can
+                // never start.
                 eprintln!(
                     "{} does not start, and another one is made: {why:#}",
                     new.namespace
                 );
                 end(cluster);
                 cluster
-                    .insert(Cluster::create(bed, self.shape.clone())?)
-                    .settle(START)?;
+                    .insert(TestCluster::create(bed, self.shape.clone())?)
+                    .finish_startup(START)?;
             }
         }
         Ok(())
     }
 }
 
-fn end(cluster: &mut Option<Cluster>) {
+fn end(cluster: &mut Option<TestCluster>) {
     if let Some(Err(why)) = cluster.take().map(|cluster| cluster.delete()) {
         eprintln!("a namespace stays for the next run to delete: {why:#}");
     }

@@ -1,8 +1,9 @@
 //! The plugin against real servers: `cargo bed test` runs this inside the bed.
 //!
-//! Arguments are those of any Rust test (`--list`, `--exact`, `--skip`), with any number of filters, and some more: `--all` adds the
-//! trials outside the selection and leaves out those that have passed with the same sources (`--fresh` runs these too), `--within 40m`
-//! starts no trial after that time, `--clusters N` limits the number of clusters at once.
+//! Arguments are those of any Rust test (`--list`, `--exact`, `--skip`), with any number of
+//! filters, and some more: `--all` adds the trials outside the selection and leaves out those that
+//! have passed with the same sources (`--fresh` runs these too), `--within 40m` starts no trial
+//! after that time, `--clusters N` limits the number of clusters at once.
 
 mod apart;
 mod backup;
@@ -50,13 +51,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use bed::Bed;
-use bed::progress::Progress;
+use bed::progress::ProgressReporter;
 use bed::testing::cluster::delete_leftovers;
-use bed::testing::faults::Faults;
-use bed::testing::ledger::Ledger;
-use bed::testing::passed::{Passed, Standing};
+use bed::testing::faults::FaultInjector;
+use bed::testing::ledger::FaultLedger;
+use bed::testing::passed::{PassedTrials, TrialStatus};
 use bed::testing::plugin::Plugin;
-use bed::testing::shape::Source;
+use bed::testing::shape::ManifestSource;
 use jiff::SignedDuration;
 use libtest_mimic::Arguments;
 
@@ -96,13 +97,14 @@ fn run() -> Result<ExitCode> {
     if options.harness.list {
         return Ok(groups::list(catalogue, &options.harness));
     }
-    // Groups that need the bed to themselves come last among equals, so that fewer groups wait for them.
+    // Groups that need the bed to themselves come last among equals, so that fewer groups wait for
+    // them.
     catalogue.sort_by_key(|group| group.alone);
     let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let passed = options
         .all
-        .then(|| Passed::open(bed.layout().root(), &repository))
+        .then(|| PassedTrials::open(bed.layout().root(), &repository))
         .transpose()?;
     let catalogue = match &passed {
         // With a filter, trials run again even if they have passed.
@@ -111,10 +113,11 @@ fn run() -> Result<ExitCode> {
     };
     if catalogue
         .iter()
-        .any(|group| group.shape.source == Source::Operator)
+        .any(|group| group.shape.source == ManifestSource::Operator)
     {
-        // Before any trial, so that the build slows none down; and outside the bed's network, where the module proxy can be reached.
-        bed::operator::install(&bed, &Progress::new())?;
+        // Before any trial, so that the build slows none down; and outside the bed's network, where
+        // the module proxy can be reached.
+        bed::operator::install_operator(&bed, &ProgressReporter::new())?;
     }
     if catalogue
         .iter()
@@ -122,18 +125,19 @@ fn run() -> Result<ExitCode> {
         .any(|scenario| scenario.name.contains("bucket"))
     {
         // Without it only that trial fails, and says why.
-        let _ = bed::components::minio(&bed::cache::Cache::open()?, &Progress::new());
+        let _ =
+            bed::components::ensure_minio(&bed::cache::Cache::open()?, &ProgressReporter::new());
     }
     bed.enter_network()
         .context("the tests need a running bed: `cargo bed up`")?;
-    let Some(_alone) = Ledger::at(bed.layout().root()).claim()? else {
+    let Some(_alone) = FaultLedger::at(bed.layout().root()).try_lock()? else {
         bail!("another test run uses this bed; wait for it, or bring up a second bed with --name");
     };
-    Faults::of(&bed)
+    FaultInjector::new(&bed)
         .undo_all()
         .context("a fault of an earlier run cannot be undone")?;
     delete_leftovers(&bed)?;
-    let plugin = Plugin::of(&bed)?;
+    let plugin = Plugin::for_bed(&bed)?;
     let until = options.within.map(|limit| Instant::now() + limit);
     Ok(groups::run(
         Run {
@@ -148,20 +152,21 @@ fn run() -> Result<ExitCode> {
     ))
 }
 
-/// The trials that have not passed with these sources, in the order of [`Standing`].
-fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result<Vec<Group>> {
+/// The trials that have not passed with these sources, in the order of [`TrialStatus`].
+fn not_passed(mut catalogue: Vec<Group>, passed: &PassedTrials, fresh: bool) -> Result<Vec<Group>> {
     if fresh {
         passed.clear()?;
     }
-    let standings = passed.standings()?;
+    let standings = passed.statuses()?;
     let standing = |scenario: &Scenario| standings.get(&scenario.name).copied().unwrap_or_default();
-    let all: Vec<Standing> = catalogue
+    let all: Vec<TrialStatus> = catalogue
         .iter()
         .flat_map(|group| &group.scenarios)
         .map(standing)
         .collect();
     let count = |wanted| all.iter().filter(|standing| **standing == wanted).count();
-    let (present, open) = (count(Standing::Present), count(Standing::Open));
+    let present = count(TrialStatus::PassedCurrent);
+    let open = count(TrialStatus::NotPassed);
     let (all, earlier) = (all.len(), all.len() - present - open);
     eprintln!(
         "Of {all} trials, {present} have passed with these sources, {earlier} with earlier ones, and {open} have not passed."
@@ -169,7 +174,7 @@ fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result
     catalogue.iter_mut().for_each(|group| {
         group
             .scenarios
-            .retain(|scenario| standing(scenario) != Standing::Present);
+            .retain(|scenario| standing(scenario) != TrialStatus::PassedCurrent);
     });
     catalogue.retain(|group| !group.scenarios.is_empty());
     catalogue.sort_by_key(|group| group.scenarios.iter().map(standing).min());
@@ -178,8 +183,11 @@ fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result
 
 fn options(mut args: impl Iterator<Item = String>) -> Result<Options> {
     let mut rest: Vec<_> = args.next().into_iter().collect();
-    let (mut all, mut fresh, mut within, mut clusters, mut filters) =
-        (false, false, None, CLUSTERS, Vec::new());
+    let mut all = false;
+    let mut fresh = false;
+    let mut within = None;
+    let mut clusters = CLUSTERS;
+    let mut filters = Vec::new();
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--all" => all = true,

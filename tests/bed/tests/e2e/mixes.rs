@@ -1,15 +1,16 @@
-//! Every operation on sets as users really write them, checked against rules for any cluster: a refusal comes before any change, a
-//! success keeps every acknowledged row and the set as it was, and an unfinished operation can be resumed or aborted.
+//! Every operation on sets as users really write them, checked against rules for any cluster: a
+//! refusal comes before any change, a success keeps every acknowledged row and the set as it was,
+//! and an unfinished operation can be resumed or aborted.
 
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bed::testing::oracle;
-use bed::testing::run::Ended;
-use bed::testing::shape::mix::{Data, Program};
-use bed::testing::shape::{CLIENT_SERVICE, DATABASE, Kind, Mix, Source};
-use bed::testing::writers::{Acknowledged, Target, Writers};
+use bed::testing::run::ProcessOutput;
+use bed::testing::shape::mix::{DataLocation, StartCommand};
+use bed::testing::shape::{CLIENT_SERVICE, ClusterKind, HabitMix, ManifestSource, WRITER_DATABASE};
+use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::{Value, json};
 
 use crate::operations::{done, set, told};
@@ -29,12 +30,14 @@ struct Form {
 
 /// Runs every operation on one set.
 pub fn keep_every_row(stage: &Stage) -> Result<()> {
-    let Source::Mix(mix) = stage.cluster.shape.source else {
+    let ManifestSource::Mix(mix) = stage.cluster.shape.source else {
         bail!("this shape has no habits")
     };
-    let (kind, members) = (stage.cluster.shape.kind, stage.cluster.shape.members);
+    let kind = stage.cluster.shape.kind;
+    let members = stage.cluster.shape.members;
     eprintln!("         {kind:?} of {members}: {mix}");
-    let (more, as_many) = ((members + 1).to_string(), members.to_string());
+    let more = (members + 1).to_string();
+    let as_many = members.to_string();
     let image = stage.images.other.image.as_str();
     let mut said = Vec::new();
     for args in [
@@ -47,7 +50,7 @@ pub fn keep_every_row(stage: &Stage) -> Result<()> {
     ] {
         said.push(play(stage, mix, args)?);
     }
-    if kind == Kind::Galera && !mix.loses_data() {
+    if kind == ClusterKind::Galera && !mix.loses_data() {
         said.push(recovered(stage, mix)?);
     }
     stage.said(
@@ -58,15 +61,16 @@ pub fn keep_every_row(stage: &Stage) -> Result<()> {
 
 /// A snapshot replaces the files of a set from which a table was dropped.
 pub fn restored(stage: &Stage) -> Result<()> {
-    let Source::Mix(mix) = stage.cluster.shape.source else {
+    let ManifestSource::Mix(mix) = stage.cluster.shape.source else {
         bail!("this shape has no habits")
     };
     eprintln!(
         "         {:?} of {}: {mix}",
         stage.cluster.shape.kind, stage.cluster.shape.members
     );
-    let (acknowledged, before) = (write(stage)?, form(stage)?);
-    let has_claims = !matches!(mix.data, Data::InPod | Data::OnNode);
+    let acknowledged = write(stage)?;
+    let before = form(stage)?;
+    let has_claims = !matches!(mix.data, DataLocation::EmptyDir | DataLocation::HostPath);
     done(
         stage,
         &[
@@ -80,7 +84,9 @@ pub fn restored(stage: &Stage) -> Result<()> {
         if has_claims { 0 } else { 5 },
     )?;
     if has_claims {
-        stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+        stage
+            .cluster
+            .sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
         let restore = |method| {
             run(
                 stage,
@@ -96,7 +102,7 @@ pub fn restored(stage: &Stage) -> Result<()> {
         };
         let mut ended = restore("physical")?;
         // Such a Galera cluster cannot be bootstrapped.
-        if mix.program == Program::OwnDefaults && ended.stdout.contains("MDB764") {
+        if mix.program == StartCommand::DefaultsFile && ended.stdout.contains("MDB764") {
             ended = restore("logical")?;
         }
         ensure!(ended.code == Some(0), "{mix}: {}", told(&ended));
@@ -105,7 +111,7 @@ pub fn restored(stage: &Stage) -> Result<()> {
 }
 
 /// Runs one operation on a healthy cluster with rows of its own. Returns the result.
-fn play(stage: &Stage, mix: Mix, args: &[&str]) -> Result<String> {
+fn play(stage: &Stage, mix: HabitMix, args: &[&str]) -> Result<String> {
     let acknowledged = write(stage)?;
     let before = form(stage)?;
     let ended = run(stage, args)?;
@@ -161,7 +167,7 @@ fn play(stage: &Stage, mix: Mix, args: &[&str]) -> Result<String> {
         }
         _ => {
             ensure!(
-                mix.program == Program::Deaf,
+                mix.program == StartCommand::IgnoresSignals,
                 "it did not come to an end: {}",
                 context()
             );
@@ -177,12 +183,13 @@ fn play(stage: &Stage, mix: Mix, args: &[&str]) -> Result<String> {
 }
 
 /// The set is scaled to 0 by hand, and `galera recover` starts it again.
-fn recovered(stage: &Stage, mix: Mix) -> Result<String> {
+fn recovered(stage: &Stage, mix: HabitMix) -> Result<String> {
     let acknowledged = write(stage)?;
     let before = form(stage)?;
     let members = stage.cluster.shape.members.to_string();
-    // A left-over volume with an unknown position would count as that of a member: the user deletes it.
-    let left = format!("{}-db-{members}", stage.cluster.shape.layout().claim);
+    // A left-over volume with an unknown position would count as that of a member: the user deletes
+    // it.
+    let left = format!("{}-db-{members}", stage.cluster.shape.layout().claim_name);
     stage
         .cluster
         .kubectl(&["delete", "pvc", &left, "--ignore-not-found"])?;
@@ -200,7 +207,8 @@ fn recovered(stage: &Stage, mix: Mix) -> Result<String> {
         ended.code,
         first_line(&ended)
     );
-    if ended.code == Some(5) && mix.may_refuse(Kind::Galera, stage.cluster.shape.members, "recover")
+    if ended.code == Some(5)
+        && mix.may_refuse(ClusterKind::Galera, stage.cluster.shape.members, "recover")
     {
         ensure!(
             !is_unfinished(stage)?,
@@ -218,7 +226,7 @@ fn recovered(stage: &Stage, mix: Mix) -> Result<String> {
     Ok("`galera recover`: exit 0".to_owned())
 }
 
-fn run(stage: &Stage, args: &[&str]) -> Result<Ended> {
+fn run(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
     stage.plugin.run_within(
         &[
             args,
@@ -263,12 +271,12 @@ fn is_unfinished(stage: &Stage) -> Result<bool> {
 }
 
 /// The cluster is healthy, with every row, and the set is the same.
-fn holds(stage: &Stage, before: &Form, acknowledged: &Acknowledged) -> Result<()> {
+fn holds(stage: &Stage, before: &Form, acknowledged: &AcknowledgedRows) -> Result<()> {
     let now = form(stage)?;
     let members = u32::try_from(now.replicas.as_u64().unwrap_or_default())?;
     let cluster = stage.cluster.with_members(members);
     cluster.wait_healthy(SOON)?;
-    oracle::check(&cluster, acknowledged)?;
+    oracle::check_final_state(&cluster, acknowledged)?;
     ensure!(
         now.spec == before.spec,
         "the set is another one:\n{}\n{}",
@@ -321,10 +329,10 @@ fn form(stage: &Stage) -> Result<Form> {
     })
 }
 
-fn write(stage: &Stage) -> Result<Acknowledged> {
+fn write(stage: &Stage) -> Result<AcknowledgedRows> {
     let target = match stage.cluster.shape.kind {
-        Kind::Replication => Target::Service(CLIENT_SERVICE.to_owned()),
-        _ => Target::Any,
+        ClusterKind::Replication => WriteTarget::Service(CLIENT_SERVICE.to_owned()),
+        _ => WriteTarget::Any,
     };
     let writers = Writers::start(
         &stage.cluster,
@@ -335,13 +343,13 @@ fn write(stage: &Stage) -> Result<Acknowledged> {
     thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     ensure!(
-        written.acknowledged.rows() > 0,
+        written.acknowledged.row_count() > 0,
         "not a row was written: {written:?}"
     );
     Ok(written.acknowledged)
 }
 
-fn first_line(ended: &Ended) -> String {
+fn first_line(ended: &ProcessOutput) -> String {
     let text = if ended.stdout.trim().is_empty() {
         &ended.stderr
     } else {

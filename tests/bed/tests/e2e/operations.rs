@@ -1,4 +1,5 @@
-//! Operations: a cluster is stopped and started while the plugin is killed, frozen, or started twice.
+//! Operations: a cluster is stopped and started while the plugin is killed, frozen, or started
+//! twice.
 
 use std::process::{Child, Stdio};
 use std::thread;
@@ -6,15 +7,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::writers::{Acknowledged, Target, Writers};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::Value;
 
 use crate::stage::{SOON, Stage};
 use crate::upgrade::PATIENT;
 
-/// Long enough for a complete stop or start on a busy machine, after a check that the heartbeat of a dead holder stands still.
+/// Long enough for a complete stop or start on a busy machine, after a check that the heartbeat of
+/// a dead holder stands still.
 const LONG: Duration = Duration::from_secs(400);
 
 const MIDDLE: &str = "it is in the middle";
@@ -39,12 +41,12 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
     })?;
     let took = began.elapsed();
     whole(stage, &acknowledged)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: `stop`, then `start`, while writers write".to_owned(),
-        did: "stopped all in order, recorded the last one and verified its files; let exactly that one found the cluster again"
+        plugin_actions: "stopped all in order, recorded the last one and verified its files; let exactly that one found the cluster again"
             .to_owned(),
-        took: Some(took),
-        acknowledged: Some(acknowledged.rows()),
+        duration: Some(took),
+        acknowledged_rows: Some(acknowledged.row_count()),
     })
 }
 
@@ -76,7 +78,8 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The plugin is killed during a stop, and `operation abort` reverts it: the stopped members run again.
+/// The plugin is killed during a stop, and `operation abort` reverts it: the stopped members run
+/// again.
 pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
@@ -98,7 +101,8 @@ pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The plugin is frozen until another one has taken over and finished; when it continues, it changes nothing more.
+/// The plugin is frozen until another one has taken over and finished; when it continues, it
+/// changes nothing more.
 pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let mut sleeper = begin(stage, &["stop", "db", "--yes", PATIENT])?;
@@ -114,14 +118,14 @@ pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
     );
     ensure!(generation(stage)? == before, "it has changed the set");
     done(stage, &["start", "db", "--yes", PATIENT], 0)?;
-    whole(stage, &Acknowledged::default())?;
+    whole(stage, &AcknowledgedRows::default())?;
     let fault = "the plugin sleeps (SIGSTOP) until another one has taken over, and wakes up";
     record(
         stage,
         fault,
         "the other finished; the one that slept changed nothing more",
         began.elapsed(),
-        &Acknowledged::default(),
+        &AcknowledgedRows::default(),
     )
 }
 
@@ -136,14 +140,14 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
         "{exits:?}"
     );
     done(stage, &["start", "db", "--yes", PATIENT], 0)?;
-    whole(stage, &Acknowledged::default())?;
+    whole(stage, &AcknowledgedRows::default())?;
     let did = "one stopped the cluster, the other was told who";
     record(
         stage,
         "none: two begin `stop` at once",
         did,
         began.elapsed(),
-        &Acknowledged::default(),
+        &AcknowledgedRows::default(),
     )
 }
 
@@ -152,22 +156,22 @@ fn record(
     fault: &str,
     did: &str,
     took: Duration,
-    acknowledged: &Acknowledged,
+    acknowledged: &AcknowledgedRows,
 ) -> Result<()> {
-    let rows = acknowledged.rows();
-    stage.record(Record {
+    let rows = acknowledged.row_count();
+    stage.record(TrialRecord {
         fault: fault.to_owned(),
-        did: did.to_owned(),
-        took: Some(took),
-        acknowledged: (rows > 0).then_some(rows),
+        plugin_actions: did.to_owned(),
+        duration: Some(took),
+        acknowledged_rows: (rows > 0).then_some(rows),
     })
 }
 
 /// Runs `work` while writers write. Returns the rows that were acknowledged to them.
-fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Acknowledged> {
+fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<AcknowledgedRows> {
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         WRITERS,
         &stage.folder.join("acknowledged"),
     )?;
@@ -177,20 +181,20 @@ fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Acknowledge
     let written = writers.stop()?;
     eprintln!(
         "         {} rows acknowledged, {} errors",
-        written.acknowledged.rows(),
-        written.errors
+        written.acknowledged.row_count(),
+        written.error_count
     );
     ensure!(
-        written.acknowledged.rows() > 100,
+        written.acknowledged.row_count() > 100,
         "hardly a row was written: {written:?}"
     );
     Ok(written.acknowledged)
 }
 
 /// The cluster is healthy, every row is there, and the plugin has left only its history.
-fn whole(stage: &Stage, acknowledged: &Acknowledged) -> Result<()> {
+fn whole(stage: &Stage, acknowledged: &AcknowledgedRows) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
-    oracle::check(&stage.cluster, acknowledged)?;
+    oracle::check_final_state(&stage.cluster, acknowledged)?;
     let journal: Value = serde_json::from_str(&stage.cluster.kubectl(&[
         "get",
         "configmap",
@@ -218,7 +222,7 @@ fn whole(stage: &Stage, acknowledged: &Acknowledged) -> Result<()> {
 }
 
 /// Whether the output contains `words`, however its lines are broken.
-pub fn says(ended: &Ended, words: &str) -> bool {
+pub fn says(ended: &ProcessOutput, words: &str) -> bool {
     ended
         .stdout
         .split_whitespace()
@@ -227,14 +231,14 @@ pub fn says(ended: &Ended, words: &str) -> bool {
         .contains(words)
 }
 
-pub fn done(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
+pub fn done(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     let args = [args, &["-n", &stage.cluster.namespace]].concat();
     let ended = stage.plugin.run_within(&args, LONG)?;
     ensure!(ended.code == Some(exit), "{args:?}: {}", told(&ended));
     Ok(ended)
 }
 
-pub fn told(ended: &Ended) -> String {
+pub fn told(ended: &ProcessOutput) -> String {
     format!("exit {:?}\n{}{}", ended.code, ended.stdout, ended.stderr)
 }
 
@@ -287,7 +291,8 @@ pub fn until(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result
 }
 
 fn holds(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
-    let (set, pods) = (set(stage)?, pods(stage)?);
+    let set = set(stage)?;
+    let pods = pods(stage)?;
     ensure!(
         is_so(&set, &pods),
         "replicas {}, pods {pods:?}",

@@ -1,12 +1,12 @@
-//! The roles of `docs/rbac.md`, applied as written: a user with only these roles is refused nothing, and a user without permissions is
-//! told which one is missing.
+//! The roles of `docs/rbac.md`, applied as written: a user with only these roles is refused
+//! nothing, and a user without permissions is told which one is missing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bed::testing::audit::AuditLog;
-use bed::testing::run::{Ended, output, run};
+use bed::testing::audit::AuditLogCursor;
+use bed::testing::run::{ProcessOutput, checked_stdout, run_with_timeout};
 use serde_json::Value;
 
 use crate::grastate::{nothing_left, on_volume, scale_back, scale_to_zero};
@@ -97,8 +97,9 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         "galera grastate NAME --recover-positions (everything down)"
         | "galera recover NAME (everything down)"
         | "galera bootstrap POD (everything down)"
-        // Replication: `new_replica_of_the_page`, `upgrade::primary_elsewhere`, `switchover::in_turn`, `failover::hung`,
-        // `replica::diverged`. All topologies: `backup::there_and_back`, `backup::to_a_second`, `restore::snapshot`.
+        // Replication: `new_replica_of_the_page`, `upgrade::primary_elsewhere`,
+        // `switchover::in_turn`, `failover::hung`, `replica::diverged`. All topologies:
+        // `backup::there_and_back`, `backup::to_a_second`, `restore::snapshot`.
         | "scale NAME --replicas N (a new replica)"
         | "switchover NAME"
         | "failover NAME (the primary hangs)"
@@ -113,7 +114,8 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         | "backup list volumesnapshot/"
         | "backup show NAME"
         | "restore NAME --method physical"
-        // `backup_schedule::by_cron_job`. `backup logs` reads the cluster and runs an exec, like `backup show`.
+        // `backup_schedule::by_cron_job`. `backup logs` reads the cluster and runs an exec, like
+        // `backup show`.
         | "backup schedule NAME"
         | "backup schedule NAME (a change)"
         | "backup schedule NAME --remove"
@@ -134,7 +136,8 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         "pvc list NAME" => Try::of(&["pvc", "list", "db"], &[0], "in use"),
         "pvc list NAME --inspect" => Try::of(&["pvc", "list", "db", "--inspect", "--yes"], &[0], "in use"),
         "pvc prune NAME" => Try::of(&["pvc", "prune", "db", "--yes"], &[0], "is left over"),
-        // The StorageClass of the other volumes does not allow expansion; the plugin has to read it to find that out.
+        // The StorageClass of the other volumes does not allow expansion; the plugin has to read it
+        // to find that out.
         "pvc expand NAME --size SIZE" => Try::of(&["pvc", "expand", "db", "--size", "2Gi", "--yes"], &[5], "MDB7"),
         "rebuild POD" => Try::of(&["rebuild", "db-2", "--yes"], &[0], "db-2 has taken an SST"),
         // No node of the bed is lost here.
@@ -175,7 +178,8 @@ fn grant(stage: &Stage) -> Result<()> {
         .and_then(|(_, rest)| rest.split_once("```"))
         .context("the page has no roles")?
         .0;
-    // The roles of the page as ClusterRoles, under other names: the roles of other trials of this bed stay.
+    // The roles of the page as ClusterRoles, under other names: the roles of other trials of this
+    // bed stay.
     let everywhere = yaml
         .replace("kind: Role", "kind: ClusterRole")
         .replace("name: kubectl-", "name: everywhere-")
@@ -186,12 +190,12 @@ fn grant(stage: &Stage) -> Result<()> {
                 .cluster
                 .bed
                 .kubectl(&["apply", "-n", &stage.cluster.namespace, "-f", "-"]);
-        output(apply, roles, Duration::from_secs(30))?;
+        checked_stdout(apply, roles, Duration::from_secs(30))?;
     }
     Ok(())
 }
 
-fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<Ended> {
+fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<ProcessOutput> {
     let namespace = format!("--namespace={}", stage.cluster.namespace);
     let is_patient = args.iter().any(|arg| arg.starts_with("--pod-timeout"));
     let patience: &[&str] = if is_patient {
@@ -224,12 +228,12 @@ fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<Ended
         .command(&[&before[..], &all, patience, &args].concat());
     // This trial checks what is offered, not how fast.
     command.env("KUBECTL_MARIADB_COMPLETION_TIMEOUT", "15s");
-    run(command, "", LIMIT)
+    run_with_timeout(command, "", LIMIT)
 }
 
 /// The permissions that this user was refused.
-fn refused(audit: &AuditLog, user: &str) -> Result<BTreeSet<String>> {
-    let since = audit.since()?;
+fn refused(audit: &AuditLogCursor, user: &str) -> Result<BTreeSet<String>> {
+    let since = audit.read_new_lines()?;
     let requests: Vec<Value> = (since
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok()))
@@ -263,10 +267,10 @@ pub fn roles_of_the_page(stage: &Stage) -> Result<()> {
     rows().try_for_each(|row| of_row(row).map(drop))?;
 
     grant(stage)?;
-    let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
+    let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
     let mut tried = 0;
-    let operated = stage.cluster.shape.source == bed::testing::shape::Source::Operator;
+    let operated = stage.cluster.shape.source == bed::testing::shape::ManifestSource::Operator;
     for row in rows().filter(|row| is_for(row, operated)) {
         let Some(Try {
             args,
@@ -357,9 +361,9 @@ pub fn new_replica_of_the_page(stage: &Stage) -> Result<()> {
 }
 
 /// Runs a command, which has to succeed, as a user who has only the roles of the page.
-pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<Ended> {
+pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
     grant(stage)?;
-    let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
+    let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
     let ended = run_as(stage, &user, GROUP, args)?;
     ensure!(
@@ -370,7 +374,7 @@ pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<Ended> {
         ended.stderr
     );
     let mut refused = refused(&audit, &user)?;
-    if stage.cluster.shape.source == bed::testing::shape::Source::Operator {
+    if stage.cluster.shape.source == bed::testing::shape::ManifestSource::Operator {
         // The page leaves out the permission to read the version of the operator.
         refused.remove("list apps deployments ");
     }
@@ -378,12 +382,13 @@ pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<Ended> {
     Ok(ended)
 }
 
-/// The row that creates helper pods: the set is down, and one position is known only after recovery.
+/// The row that creates helper pods: the set is down, and one position is known only after
+/// recovery.
 pub fn helpers_of_the_page(stage: &Stage) -> Result<()> {
     grant(stage)?;
     scale_to_zero(stage)?;
     on_volume(stage, 2, "sed -i 's/^seqno:.*/seqno:   -1/' grastate.dat")?;
-    let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
+    let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
     let ended = run_as(
         stage,

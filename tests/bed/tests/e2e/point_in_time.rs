@@ -4,9 +4,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::reliability::Record;
-use bed::testing::run::Ended;
-use bed::testing::shape::Kind;
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::ProcessOutput;
+use bed::testing::shape::ClusterKind;
 use serde_json::Value;
 
 use crate::operations::{done, says, told};
@@ -38,7 +38,7 @@ const AFTER_BACKUP: &str = "
 
 const CONTENTS: &str = "CHECKSUM TABLE shop.orders, shop.audit, later.notes";
 
-fn run(stage: &Stage, command: &str, exit: i32) -> Result<Ended> {
+fn run(stage: &Stage, command: &str, exit: i32) -> Result<ProcessOutput> {
     let args: Vec<&str> = command.split(' ').chain([PATIENT]).collect();
     done(stage, &args, exit)
 }
@@ -54,7 +54,7 @@ fn write_until_mistake(
     copy_logs: impl Fn() -> Result<()>,
 ) -> Result<(String, String)> {
     write(stage, AFTER_BACKUP)?;
-    if stage.cluster.shape.kind == Kind::Replication {
+    if stage.cluster.shape.kind == ClusterKind::Replication {
         copy_logs()?;
         run(stage, "switchover db --yes", 0)?;
     }
@@ -91,7 +91,7 @@ fn destroy(stage: &Stage) -> Result<()> {
 fn create_again(stage: &Stage, backup: &str) -> Result<String> {
     let cluster = &stage.cluster;
     cluster.apply(&cluster.shape.objects(&cluster.secrets))?;
-    cluster.settle(4 * SOON)?;
+    cluster.finish_startup(4 * SOON)?;
 
     // The new cluster passes the GTIDs of the old one.
     write(
@@ -172,12 +172,13 @@ pub fn from_a_schedule(stage: &Stage) -> Result<()> {
     let took = began.elapsed();
 
     check_restored(stage, &contents)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "everything but the PVC of a schedule is deleted".to_owned(),
-        did: "restored a new cluster to the second before a mistake; the application logged in"
-            .to_owned(),
-        took: Some(took),
-        acknowledged: None,
+        plugin_actions:
+            "restored a new cluster to the second before a mistake; the application logged in"
+                .to_owned(),
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }
 

@@ -1,26 +1,30 @@
-//! Tests of the bed itself: acknowledged rows are there in the end, and faults that a killed test left are undone.
+//! Tests of the bed itself: acknowledged rows are there in the end, and faults that a killed test
+//! left are undone.
 
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bed::testing::faults::Way;
+use bed::testing::faults::LossDirection;
 use bed::testing::oracle;
 use bed::testing::run::wait_until;
-use bed::testing::writers::{Target, Writers};
+use bed::testing::writers::{WriteTarget, Writers};
 
 use crate::stage::{SOON, Stage};
 
-/// Writers write to all members while one hangs, one is killed and one is deleted, each healed before the next.
+/// Writers write to all members while one hangs, one is killed and one is deleted, each healed
+/// before the next.
 pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         &stage.folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
-    let hung = stage.faults.pause(&stage.cluster.pod(1)?, "mariadbd")?;
+    let hung = stage
+        .faults
+        .pause_process(&stage.cluster.pod(1)?, "mariadbd")?;
     thread::sleep(Duration::from_secs(2));
     hung.heal()?;
     stage.cluster.wait_healthy(SOON)?;
@@ -35,11 +39,12 @@ pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
     all_is_there(stage, writers)
 }
 
-/// Writers write to the primary while one replica is disconnected from it and another one is killed.
+/// Writers write to the primary while one replica is disconnected from it and another one is
+/// killed.
 pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Pod(0),
+        &WriteTarget::Pod(0),
         2,
         &stage.folder.join("acknowledged"),
     )?;
@@ -53,7 +58,7 @@ pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
         Ok(())
     })?;
     cut.into_iter()
-        .try_for_each(bed::testing::faults::Lasting::heal)?;
+        .try_for_each(bed::testing::faults::ActiveFault::heal)?;
     thread::sleep(Duration::from_secs(1));
     all_is_there(stage, writers)
 }
@@ -62,16 +67,16 @@ fn all_is_there(stage: &Stage, writers: Writers) -> Result<()> {
     let written = writers.stop()?;
     stage.cluster.wait_healthy(SOON)?;
     ensure!(
-        written.acknowledged.rows() > 100,
+        written.acknowledged.row_count() > 100,
         "hardly a row was written: {written:?}"
     );
     eprintln!(
         "         {} rows acknowledged, {} errors, longest gap {:.1} s",
-        written.acknowledged.rows(),
-        written.errors,
+        written.acknowledged.row_count(),
+        written.error_count,
         written.longest_gap.as_secs_f32()
     );
-    oracle::check(&stage.cluster, &written.acknowledged)
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)
 }
 
 /// Every lasting fault, left as by a killed test, and undone from the ledger.
@@ -90,12 +95,16 @@ pub fn forgotten_faults_are_undone(stage: &Stage) -> Result<()> {
     faults.push(
         stage
             .faults
-            .fill(nodes[0], &stage.cluster.volume(0)?, 0.7)?,
+            .fill_volume(nodes[0], &stage.cluster.volume_path(0)?, 0.7)?,
     );
-    faults.push(stage.faults.slow(nodes[0], "2mbit")?);
-    faults.push(stage.faults.cut_one_way(nodes[1], Way::In)?);
+    faults.push(stage.faults.throttle_link(nodes[0], "2mbit")?);
+    faults.push(
+        stage
+            .faults
+            .drop_node_traffic(nodes[1], LossDirection::Incoming)?,
+    );
     faults.push(stage.faults.unplug(nodes[1])?);
-    faults.push(stage.faults.pause(a, "mariadbd")?);
+    faults.push(stage.faults.pause_process(a, "mariadbd")?);
     faults.push(stage.faults.power_off(nodes[2])?);
     faults.push(stage.faults.kill_api_server()?);
     let count = faults.len();
@@ -105,7 +114,8 @@ pub fn forgotten_faults_are_undone(stage: &Stage) -> Result<()> {
     ensure!(stage.faults.undo_all()? == 0, "the ledger is not empty");
     let left = ballast(stage)?;
     ensure!(!left, "the ballast is still there");
-    // A partition of all members that lasted longer than their timeouts: the largest part continues, or all wait for each other.
+    // A partition of all members that lasted longer than their timeouts: the largest part
+    // continues, or all wait for each other.
     stage
         .cluster
         .wait_healthy(Duration::from_secs(120))

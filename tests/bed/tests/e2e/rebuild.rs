@@ -1,16 +1,17 @@
-//! `rebuild` while writers write: one member gets an SST, the others keep running, and every acknowledged row is there.
+//! `rebuild` while writers write: one member gets an SST, the others keep running, and every
+//! acknowledged row is there.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use bed::testing::cluster::Pod;
-use bed::testing::faults::Lasting;
+use bed::testing::cluster::PodInfo;
+use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::writers::{Target, Writers, Written};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::writers::{WriteReport, WriteTarget, Writers};
 use mysql::prelude::Queryable;
 use serde_json::Value;
 
@@ -23,7 +24,7 @@ use crate::upgrade::PATIENT;
 /// An SST to a small member, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(400);
 
-fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<(Ended, Duration)> {
+fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<(ProcessOutput, Duration)> {
     let began = Instant::now();
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
@@ -40,7 +41,7 @@ fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<(Ended, Duration)> 
 /// The outcome of one rebuild.
 struct Rebuilt {
     took: Duration,
-    written: Written,
+    written: WriteReport,
 }
 
 /// Adds a row that only db-2 has: only an SST removes it.
@@ -62,7 +63,7 @@ fn diverge_of(stage: &Stage, ordinal: u32) -> Result<()> {
 
 /// Breaks db-2 with `fault` while writers write, and rebuilds it.
 fn rebuilt(stage: &Stage, fault: impl FnOnce() -> Result<()>) -> Result<Rebuilt> {
-    mended(stage, &Target::Any, fault, || {
+    mended(stage, &WriteTarget::Any, fault, || {
         Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1)
     })
 }
@@ -70,7 +71,7 @@ fn rebuilt(stage: &Stage, fault: impl FnOnce() -> Result<()>) -> Result<Rebuilt>
 /// As [`rebuilt`], with `mend` in place of the command. `mend` returns how long the rebuild took.
 fn mended(
     stage: &Stage,
-    target: &Target,
+    target: &WriteTarget,
     fault: impl FnOnce() -> Result<()>,
     mend: impl FnOnce() -> Result<Duration>,
 ) -> Result<Rebuilt> {
@@ -95,17 +96,18 @@ fn mended(
     Ok(Rebuilt { took, written })
 }
 
-/// The cluster is healthy, every member has every acknowledged row, the rows that only db-2 had are gone, and no helper pod is left.
-fn whole(stage: &Stage, written: &Written) -> Result<()> {
+/// The cluster is healthy, every member has every acknowledged row, the rows that only db-2 had are
+/// gone, and no helper pod is left.
+fn whole(stage: &Stage, written: &WriteReport) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
     nothing_left(stage)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     stage.status(&Expected::default()).map(drop)
 }
 
 fn uids(stage: &Stage) -> Result<Vec<String>> {
     let uid = |ordinal: u32| {
-        let pod = stage.cluster.get(&format!("pod/db-{ordinal}"))?;
+        let pod = stage.cluster.get_object(&format!("pod/db-{ordinal}"))?;
         pod["metadata"]["uid"]
             .as_str()
             .map(str::to_owned)
@@ -118,14 +120,15 @@ fn record(stage: &Stage, fault: &str, rebuilt: &Rebuilt) -> Result<()> {
     eprintln!(
         "         rebuilt in {:.1} s; {} rows acknowledged, longest gap {:.1} s",
         rebuilt.took.as_secs_f32(),
-        rebuilt.written.acknowledged.rows(),
+        rebuilt.written.acknowledged.row_count(),
         rebuilt.written.longest_gap.as_secs_f32()
     );
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: fault.to_owned(),
-        did: "marked its data, restarted it, and waited until a full copy had come".to_owned(),
-        took: Some(rebuilt.took),
-        acknowledged: Some(rebuilt.written.acknowledged.rows()),
+        plugin_actions: "marked its data, restarted it, and waited until a full copy had come"
+            .to_owned(),
+        duration: Some(rebuilt.took),
+        acknowledged_rows: Some(rebuilt.written.acknowledged.row_count()),
     })
 }
 
@@ -144,7 +147,7 @@ pub fn zombie(stage: &Stage) -> Result<()> {
             .sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
         stage
             .wait_wsrep("the member is out", &[2], |wsrep| {
-                wsrep.status == "Disconnected"
+                wsrep.cluster_status == "Disconnected"
             })
             .map(drop)
     })?;
@@ -155,8 +158,9 @@ pub fn zombie(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Runs `work` while the servers of these members crash at each start. They are killed from outside: a member without its privilege
-/// tables failed one start, and got an SST at the next (tried once, on 11.8).
+/// Runs `work` while the servers of these members crash at each start. They are killed from
+/// outside: a member without its privilege tables failed one start, and got an SST at the next
+/// (tried once, on 11.8).
 fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>) -> Result<T> {
     let pods = ordinals
         .iter()
@@ -172,7 +176,7 @@ fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>
                 thread::sleep(Duration::from_millis(200));
             }
         });
-        let crash = |pod: &Pod| {
+        let crash = |pod: &PodInfo| {
             wait_until("it crashes again and again", SOON * 2, || {
                 let object = stage.cluster.kubectl(&["get", "pod", &pod.name])?;
                 ensure!(object.contains("CrashLoopBackOff"), "{object}");
@@ -195,7 +199,7 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
             Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1)
         })
     };
-    let rebuilt = mended(stage, &Target::Any, || diverge(stage), mend)?;
+    let rebuilt = mended(stage, &WriteTarget::Any, || diverge(stage), mend)?;
     record(
         stage,
         "the server of a member crashes at each start, and holds a row of its own",
@@ -203,7 +207,8 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 14: a member became primary in a split brain. What its clients wrote there is deleted only with `--accept-data-loss`.
+/// Row 14: a member became primary in a split brain. What its clients wrote there is deleted only
+/// with `--accept-data-loss`.
 pub fn split_brain_loser(stage: &Stage) -> Result<()> {
     let split = || {
         let pods = stage.cluster.pods()?;
@@ -212,19 +217,19 @@ pub fn split_brain_loser(stage: &Stage) -> Result<()> {
         };
         let cut = stage.faults.partition(&[c], &[a, b])?;
         stage.wait_wsrep("the minority stops", &[2], |wsrep| {
-            wsrep.status == "non-Primary"
+            wsrep.cluster_status == "non-Primary"
         })?;
         galera::pc_bootstrap(stage, 2)?;
         stage.wait_wsrep("it is Primary alone", &[2], |wsrep| {
-            wsrep.status == "Primary" && wsrep.size == 1 && wsrep.ready
+            wsrep.cluster_status == "Primary" && wsrep.cluster_size == 1 && wsrep.is_ready
         })?;
         stage
             .cluster
             .sql(2, "CREATE TABLE trial.apart (id INT PRIMARY KEY)")?;
         stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
-            wsrep.status == "Primary" && wsrep.size == 2
+            wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
         })?;
-        cut.into_iter().try_for_each(Lasting::heal)
+        cut.into_iter().try_for_each(ActiveFault::heal)
     };
     let accepted = || {
         let (refused, _) = plugin(stage, &["rebuild", "db-2", "-y"], 5)?;
@@ -238,7 +243,7 @@ pub fn split_brain_loser(stage: &Stage) -> Result<()> {
         Ok(plugin(stage, &["rebuild", "db-2", "-y", words], 0)?.1)
     };
     // Rows written to db-2 are lost, as accepted: the writers use db-0.
-    let rebuilt = mended(stage, &Target::Pod(0), split, accepted)?;
+    let rebuilt = mended(stage, &WriteTarget::Pod(0), split, accepted)?;
     let left = stage.cluster.sql(
         2,
         "SELECT COUNT(*) FROM information_schema.tables WHERE table_name='apart'",
@@ -251,12 +256,13 @@ pub fn split_brain_loser(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 16 with OrderedReady: a member was voted out, so Kubernetes creates no pod for the member above it. That one must not be rebuilt.
+/// Row 16 with OrderedReady: a member was voted out, so Kubernetes creates no pod for the member
+/// above it. That one must not be rebuilt.
 pub fn limbo(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Pod(0),
+        &WriteTarget::Pod(0),
         3,
         &stage.folder.join("acknowledged"),
     )?;
@@ -266,10 +272,10 @@ pub fn limbo(stage: &Stage) -> Result<()> {
         .cluster
         .sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
     stage.wait_wsrep("the member is out", &[1], |wsrep| {
-        wsrep.status == "Disconnected"
+        wsrep.cluster_status == "Disconnected"
     })?;
     wait_until("Kubernetes knows", SOON, || {
-        ensure!(!stage.cluster.pod(1)?.ready, "db-1 is Ready");
+        ensure!(!stage.cluster.pod(1)?.is_ready, "db-1 is Ready");
         Ok(())
     })?;
     stage
@@ -301,7 +307,8 @@ pub fn limbo(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Refuses to rebuild the last good copies: a member whose data is needed, and a member for which there is no donor.
+/// Refuses to rebuild the last good copies: a member whose data is needed, and a member for which
+/// there is no donor.
 pub fn last_copy(stage: &Stage) -> Result<()> {
     let state = || {
         stage.cluster.exec(
@@ -310,7 +317,8 @@ pub fn last_copy(stage: &Stage) -> Result<()> {
             "",
         )
     };
-    let (uid, before) = (stage.cluster.pod(0)?.uid, state()?.stdout);
+    let uid = stage.cluster.pod(0)?.uid;
+    let before = state()?.stdout;
     crashing(stage, &[2], || refused(stage, "db-0", "MDB727"))?;
     crashing(stage, &[1, 2], || {
         ["db-0", "db-1", "db-2"]
@@ -323,7 +331,7 @@ pub fn last_copy(stage: &Stage) -> Result<()> {
     );
     let journal = stage
         .cluster
-        .get("configmap/kubectl-mariadb.db")
+        .get_object("configmap/kubectl-mariadb.db")
         .unwrap_or_default();
     ensure!(
         journal["data"]["current"].is_null(),
@@ -361,7 +369,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
             shown.stdout
         );
         ensure!(
-            stage.cluster.get("pod/db-2")?["metadata"]["deletionTimestamp"].is_null(),
+            stage.cluster.get_object("pod/db-2")?["metadata"]["deletionTimestamp"].is_null(),
             "a dry run deleted the pod"
         );
         let began = Instant::now();
@@ -370,7 +378,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
             &["rebuild", "db-2", "-y"],
             "the data is marked",
             || {
-                let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
+                let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
                 let current: Value = serde_json::from_str(
                     journal["data"]["current"]
                         .as_str()
@@ -390,7 +398,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
             || {
                 let deleted = stage
                     .cluster
-                    .get("pod/db-2")
+                    .get_object("pod/db-2")
                     .is_ok_and(|pod| !pod["metadata"]["deletionTimestamp"].is_null());
                 ensure!(
                     deleted || stage.cluster.pod(2).is_ok_and(|pod| pod.uid != uid),
@@ -402,7 +410,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
         plugin(stage, &["operation", "resume", "db", "-y"], 0)?;
         Ok(began.elapsed())
     };
-    let rebuilt = mended(stage, &Target::Any, || diverge(stage), mend)?;
+    let rebuilt = mended(stage, &WriteTarget::Any, || diverge(stage), mend)?;
     record(
         stage,
         "a member holds a row of its own, and whoever rebuilds it is killed twice",
@@ -432,15 +440,15 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 9, the node marked as out of service and not deleted. A set with a strict spread constraint finds no other node until it is
-/// deleted.
+/// Row 9, the node marked as out of service and not deleted. A set with a strict spread constraint
+/// finds no other node until it is deleted.
 pub fn node_out_of_service(stage: &Stage) -> Result<()> {
     let claim = claim(stage);
     lost(
         stage,
         "a node is marked out of service, and with it the volume of a member is lost",
         |stage, node| {
-            let before = stage.cluster.get(&claim)?["metadata"]["uid"].clone();
+            let before = stage.cluster.get_object(&claim)?["metadata"]["uid"].clone();
             stage.cluster.kubectl(&[
                 "taint",
                 "node",
@@ -450,7 +458,7 @@ pub fn node_out_of_service(stage: &Stage) -> Result<()> {
             let removed = || {
                 wait_until("the new claim is there", LIMIT, || {
                     ensure!(
-                        stage.cluster.get(&claim)?["metadata"]["uid"] != before,
+                        stage.cluster.get_object(&claim)?["metadata"]["uid"] != before,
                         "it is the old one"
                     );
                     Ok(())
@@ -472,27 +480,29 @@ pub fn node_out_of_service(stage: &Stage) -> Result<()> {
 const REPLACE: &[&str] = &["rebuild", "db-2", "--new-volume", "-y"];
 
 fn claim(stage: &Stage) -> String {
-    format!("pvc/{}-db-2", stage.cluster.shape.layout().claim)
+    format!("pvc/{}-db-2", stage.cluster.shape.layout().claim_name)
 }
 
-/// Switches off the node of db-2. `mend` marks the node as off in Kubernetes, and rebuilds the member.
+/// Switches off the node of db-2. `mend` marks the node as off in Kubernetes, and rebuilds the
+/// member.
 fn lost(
     stage: &Stage,
     fault: &str,
     mend: impl FnOnce(&Stage, &str) -> Result<Duration>,
 ) -> Result<()> {
-    let (node, claim) = (stage.cluster.pod(2)?.node()?.to_owned(), claim(stage));
-    let before = stage.cluster.get(&claim)?["metadata"]["uid"].clone();
+    let node = stage.cluster.pod(2)?.node()?.to_owned();
+    let claim = claim(stage);
+    let before = stage.cluster.get_object(&claim)?["metadata"]["uid"].clone();
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         &stage.folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     let off = stage.faults.power_off(&node)?;
     stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     wait_until("Kubernetes knows", Duration::from_secs(90), || {
         let path = "jsonpath={.status.conditions[?(@.type=='Ready')].status}";
@@ -511,7 +521,7 @@ fn lost(
     let took = mend(stage, &node)?;
     let written = writers.stop()?;
     ensure!(
-        stage.cluster.get(&claim)?["metadata"]["uid"] != before,
+        stage.cluster.get_object(&claim)?["metadata"]["uid"] != before,
         "the claim is the old one"
     );
     ensure!(

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::writers::{Target, Writers};
+use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::{Value, json};
 
 use crate::operations::{done, says, told};
@@ -17,16 +17,17 @@ use crate::upgrade::{PATIENT, led_by};
 
 /// They write slowly enough for the copy to catch up on a small machine.
 fn writers(stage: &Stage) -> Result<Writers> {
-    Writers::resting(
+    Writers::start_with_delay(
         &stage.cluster,
-        &Target::Writable,
+        &WriteTarget::Writable,
         3,
         Duration::from_millis(40),
         &stage.folder.join("acknowledged"),
     )
 }
 
-/// Every acknowledged row is on every server, all replicate from the primary, and the transactions that only the replica had are gone.
+/// Every acknowledged row is on every server, all replicate from the primary, and the transactions
+/// that only the replica had are gone.
 fn whole(
     stage: &Stage,
     writers: Writers,
@@ -36,13 +37,14 @@ fn whole(
     std::thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     led_by(stage, leader)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    let (fault, did) = (fault.to_owned(), did.to_owned());
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    let fault = fault.to_owned();
+    let plugin_actions = did.to_owned();
+    stage.record(TrialRecord {
         fault,
-        did,
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions,
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -65,7 +67,8 @@ pub fn diverged(stage: &Stage) -> Result<()> {
         .sql(leader, "INSERT INTO trial.diverged VALUES (1)")?;
     wait_until("replication has stopped", SOON, || {
         let status = stage.cluster.sql(replica, "SHOW ALL SLAVES STATUS")?;
-        // Error 1950: its own transactions have the sequence numbers of the next ones; error 1062: it has the row already.
+        // Error 1950: its own transactions have the sequence numbers of the next ones; error 1062:
+        // it has the row already.
         ensure!(
             ["1950", "1062"].iter().any(|code| status.contains(code)),
             "{status}"
@@ -124,11 +127,14 @@ pub fn without_its_own(stage: &Stage, ordinal: u32) -> Result<Duration> {
     Ok(began.elapsed())
 }
 
-/// The node of a replica is lost. The primary can move meanwhile, and the replica is rebuilt on another node.
+/// The node of a replica is lost. The primary can move meanwhile, and the replica is rebuilt on
+/// another node.
 pub fn lost_volume(stage: &Stage) -> Result<()> {
     let old = primary(stage)?;
-    let (leader, replica) = ((old + 1) % 3, (old + 2) % 3);
-    let (pod, to) = (format!("db-{replica}"), format!("db-{leader}"));
+    let leader = (old + 1) % 3;
+    let replica = (old + 2) % 3;
+    let pod = format!("db-{replica}");
+    let to = format!("db-{leader}");
     let node = stage.cluster.pod(replica)?.node()?.to_owned();
     let writers = writers(stage)?;
     std::thread::sleep(Duration::from_secs(2));
@@ -179,8 +185,8 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
     off.heal()
 }
 
-/// A replica of mariadb-operator replicates from another replica, which forwards no transactions. So the next switchover never ends, and
-/// no client can write.
+/// A replica of mariadb-operator replicates from another replica, which forwards no transactions.
+/// So the next switchover never ends, and no client can write.
 pub fn holds_a_switchover_up(stage: &Stage) -> Result<()> {
     let next = (primary(stage)? + 1) % 3;
     held_up(
@@ -189,7 +195,8 @@ pub fn holds_a_switchover_up(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The same when new pods are rolled out: the operator moves the primary before its pod is replaced.
+/// The same when new pods are rolled out: the operator moves the primary before its pod is
+/// replaced.
 pub fn holds_an_update_up(stage: &Stage) -> Result<()> {
     held_up(
         stage,
@@ -197,11 +204,12 @@ pub fn holds_an_update_up(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The same while the operator has nothing to do: `status` names the command, and the operator keeps running meanwhile.
+/// The same while the operator has nothing to do: `status` names the command, and the operator
+/// keeps running meanwhile.
 pub fn follows_the_wrong_server(stage: &Stage) -> Result<()> {
     let (leader, pod) = astray(stage)?;
-    let clients = Target::Service("db-primary".to_owned());
-    let writers = Writers::resting(
+    let clients = WriteTarget::Service("db-primary".to_owned());
+    let writers = Writers::start_with_delay(
         &stage.cluster,
         &clients,
         3,
@@ -225,20 +233,22 @@ pub fn follows_the_wrong_server(stage: &Stage) -> Result<()> {
         "the operator has moved the primary"
     );
     let written = writers.stop()?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "a replica follows the wrong server, and mariadb-operator does not notice"
             .to_owned(),
-        did: "`rebuild` gave it a copy of the primary beside the working operator".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "`rebuild` gave it a copy of the primary beside the working operator"
+            .to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// Makes a replica replicate from the other one. Returns the primary, and the pod of that replica.
 fn astray(stage: &Stage) -> Result<(u32, String)> {
     let leader = primary(stage)?;
-    let (other, stray) = ((leader + 1) % 3, (leader + 2) % 3);
+    let other = (leader + 1) % 3;
+    let stray = (leader + 2) % 3;
     let status = stage.cluster.sql(stray, "SHOW SLAVE STATUS")?;
     let host = status
         .split('\t')
@@ -256,8 +266,8 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     let cluster = &stage.cluster;
     let (leader, pod) = astray(stage)?;
     let old = format!("db-{leader}");
-    let clients = Target::Service("db-primary".to_owned());
-    let writers = Writers::resting(
+    let clients = WriteTarget::Service("db-primary".to_owned());
+    let writers = Writers::start_with_delay(
         cluster,
         &clients,
         3,
@@ -311,7 +321,7 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     done(stage, &["rebuild", &pod, "--yes", PATIENT], 0)?;
     done(stage, &["unsuspend", "db", "--yes", PATIENT], 0)?;
     wait_until("the operator has moved the primary", SOON, || {
-        let now = cluster.get("mariadb/db")?["status"]["currentPrimaryPodIndex"].clone();
+        let now = cluster.get_object("mariadb/db")?["status"]["currentPrimaryPodIndex"].clone();
         ensure!(now.is_number() && now != leader, "it is {now}");
         Ok(())
     })?;
@@ -319,7 +329,7 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     // mariadb-operator 25.10.4 leaves the old primary writable after its restart in an update.
     wait_until("the old primary has restarted", SOON, || {
         ensure!(
-            cluster.pod(leader)?.ready && cluster.source_of(leader)?.is_some(),
+            cluster.pod(leader)?.is_ready && cluster.replication_source(leader)?.is_some(),
             "{old} is no replica yet"
         );
         Ok(())
@@ -339,11 +349,11 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     )?;
     cluster.wait_healthy(SOON)?;
     let written = writers.stop()?;
-    oracle::check(cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "a replica follows the wrong server: mariadb-operator waits for it, and keeps the primary read-only".to_owned(),
-        did: format!("clients could write again after {:.0} s, and the operator completed its work", writable.as_secs_f32()),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: format!("clients could write again after {:.0} s, and the operator completed its work", writable.as_secs_f32()),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::{DATABASE, Kind, Source};
-use bed::testing::writers::Acknowledged;
+use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
+use bed::testing::writers::AcknowledgedRows;
 
 use crate::backup::{create_claim, writing};
 use crate::operations::{done, kill_when, says, told};
@@ -27,20 +27,22 @@ fn restore<'a>(from: &[&'a str]) -> Vec<&'a str> {
 
 /// The ordinal of a server that accepts writes.
 pub fn writable(stage: &Stage) -> Result<u32> {
-    if stage.cluster.shape.kind == Kind::Replication {
+    if stage.cluster.shape.kind == ClusterKind::Replication {
         crate::switchover::primary(stage)
     } else {
         Ok(0)
     }
 }
 
-/// Writers write until the servers stop. The backup is restored, and then the archive of what it replaced.
+/// Writers write until the servers stop. The backup is restored, and then the archive of what it
+/// replaced.
 pub fn there_and_back(stage: &Stage) -> Result<()> {
-    let (cluster, primary) = (&stage.cluster, writable(stage)?);
+    let cluster = &stage.cluster;
+    let primary = writable(stage)?;
     let (writers, first) = writing(stage)?;
     cluster.sql(
         primary,
-        &format!("CREATE EVENT {DATABASE}.tidy ON SCHEDULE EVERY 1 YEAR DO DO 0; CREATE USER app IDENTIFIED BY 'old'"),
+        &format!("CREATE EVENT {WRITER_DATABASE}.tidy ON SCHEDULE EVERY 1 YEAR DO DO 0; CREATE USER app IDENTIFIED BY 'old'"),
     )?;
     done(
         stage,
@@ -62,10 +64,12 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         let written = writers.stop();
         (restoring.join().expect("it does not panic"), written)
     });
-    let (ended, written, took) = (ended?, written?.acknowledged, began.elapsed());
+    let ended = ended?;
+    let written = written?.acknowledged;
+    let took = began.elapsed();
     serves(stage, &first)?;
     ensure!(
-        oracle::check(cluster, &written).is_err(),
+        oracle::check_final_state(cluster, &written).is_err(),
         "nothing was restored"
     );
     for ordinal in 0..cluster.shape.members {
@@ -88,19 +92,22 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
     serves(stage, &written)?;
     ensure!(cluster.sql(primary, "SELECT status FROM mysql.event")? == "ENABLED");
     serves(stage, &writing(stage)?.0.stop()?.acknowledged)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the files of a backup are restored while writers write".to_owned(),
-        did: "restored them; the archive of the old data had every row that was acknowledged until the stop".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.rows()),
+        plugin_actions: "restored them; the archive of the old data had every row that was acknowledged until the stop".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.row_count()),
     })
 }
 
-/// A snapshot under load is restored, up to the second before a table was dropped if there is a binary log.
+/// A snapshot under load is restored, up to the second before a table was dropped if there is a
+/// binary log.
 pub fn snapshot(stage: &Stage) -> Result<()> {
-    let (cluster, primary, place) = (&stage.cluster, writable(stage)?, "volumesnapshot/monday");
+    let cluster = &stage.cluster;
+    let primary = writable(stage)?;
+    let place = "volumesnapshot/monday";
     let run = |args: &[&str]| {
-        if cluster.shape.source == Source::Operator {
+        if cluster.shape.source == ManifestSource::Operator {
             done(stage, args, 0)
         } else {
             by_the_page(stage, args)
@@ -119,11 +126,9 @@ pub fn snapshot(stage: &Stage) -> Result<()> {
         &run(&["backup", "verify", place, "--level", "start"])?,
         "without an error"
     ));
-    cluster.sql(primary, &format!("DROP TABLE {DATABASE}.w0"))?;
-    let (has_log, shown) = (
-        cluster.sql(primary, "SELECT @@log_bin")? == "1",
-        run(&["backup", "show", "db", PATIENT])?,
-    );
+    cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
+    let has_log = cluster.sql(primary, "SELECT @@log_bin")? == "1";
+    let shown = run(&["backup", "show", "db", PATIENT])?;
     ensure!(
         says(&shown, "until now can be restored") == has_log,
         "{}",
@@ -135,23 +140,21 @@ pub fn snapshot(stage: &Stage) -> Result<()> {
     } else {
         restore(&[place])
     })?;
-    let (took, rows) = (
-        began.elapsed(),
-        if has_log {
-            &written.acknowledged
-        } else {
-            &first
-        },
-    );
+    let took = began.elapsed();
+    let rows = if has_log {
+        &written.acknowledged
+    } else {
+        &first
+    };
     serves(stage, rows)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a table is dropped after a snapshot".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "restored the snapshot; clients waited {:.2} s at most while it was taken",
             written.longest_gap.as_secs_f32()
         ),
-        took: Some(took),
-        acknowledged: Some(rows.rows()),
+        duration: Some(took),
+        acknowledged_rows: Some(rows.row_count()),
     })
 }
 
@@ -184,13 +187,14 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
         ensure!(ended.code == Some(0), "{}", told(&ended));
     }
     stage.faults.kill_servers(&cluster.pods()?)?;
-    if matches!(cluster.shape.source, Source::Plain(_)) {
-        // No file can be read in a container that waits for its restart, so nothing shows the kind of cluster.
+    if matches!(cluster.shape.source, ManifestSource::Plain(_)) {
+        // No file can be read in a container that waits for its restart, so nothing shows the kind
+        // of cluster.
         wait_until("every container waits for its restart", 3 * SOON, || {
             let pods = cluster.pods()?;
             ensure!(
                 pods.iter()
-                    .all(|pod| pod.container.contains("CrashLoopBackOff")),
+                    .all(|pod| pod.container_state.contains("CrashLoopBackOff")),
                 "{pods:?}"
             );
             Ok(())
@@ -205,12 +209,12 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
     })?;
     done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
     serves(stage, &written)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the files of all servers are damaged, and the plugin is killed during the restore"
             .to_owned(),
-        did: "`operation resume` completed the restore".to_owned(),
-        took: Some(began.elapsed()),
-        acknowledged: Some(written.rows()),
+        plugin_actions: "`operation resume` completed the restore".to_owned(),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.row_count()),
     })
 }
 
@@ -241,7 +245,8 @@ pub fn aborted(stage: &Stage) -> Result<()> {
     )
 }
 
-/// A dump that `kubectl exec` has cut between two statements is not restored. A whole one is, also of a single database.
+/// A dump that `kubectl exec` has cut between two statements is not restored. A whole one is, also
+/// of a single database.
 pub fn dump_by_hand(stage: &Stage) -> Result<()> {
     let written = writing(stage)?.0.stop()?.acknowledged;
     let dump = stage
@@ -256,7 +261,7 @@ pub fn dump_by_hand(stage: &Stage) -> Result<()> {
         .cluster
         .exec(
             0,
-            &format!("MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot {DATABASE}"),
+            &format!("MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot {WRITER_DATABASE}"),
             "",
         )?
         .stdout;
@@ -273,8 +278,10 @@ pub fn dump_by_hand(stage: &Stage) -> Result<()> {
         1,
     )?;
     ensure!(refused.stderr.contains("incomplete"), "{}", told(&refused));
-    oracle::check(&stage.cluster, &written)?;
-    stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+    oracle::check_final_state(&stage.cluster, &written)?;
+    stage
+        .cluster
+        .sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
     ensure!(
         std::process::Command::new("gzip")
             .arg(stage.folder.join("whole.sql"))
@@ -286,7 +293,7 @@ pub fn dump_by_hand(stage: &Stage) -> Result<()> {
         &["restore", "db", "--from", "whole.sql.gz", "--yes", PATIENT],
         0,
     )?;
-    oracle::check(&stage.cluster, &written)?;
+    oracle::check_final_state(&stage.cluster, &written)?;
     stage.said(
         "a dump of another program ends between two statements",
         "it is incomplete, and is not restored",
@@ -294,10 +301,10 @@ pub fn dump_by_hand(stage: &Stage) -> Result<()> {
 }
 
 /// The cluster is healthy with these rows, and nothing of the temporary server remains.
-fn serves(stage: &Stage, rows: &Acknowledged) -> Result<()> {
+fn serves(stage: &Stage, rows: &AcknowledgedRows) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.wait_healthy(SOON)?;
-    oracle::check(cluster, rows)?;
+    oracle::check_final_state(cluster, rows)?;
     for ordinal in 0..cluster.shape.members {
         ensure!(
             cluster.sql(

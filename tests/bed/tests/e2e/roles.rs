@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use bed::testing::oracle;
 use bed::testing::run::wait_until;
-use bed::testing::shape::{CLIENT_SERVICE, DATABASE};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::shape::{CLIENT_SERVICE, WRITER_DATABASE};
+use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::json;
 
 use crate::operations::{done, says, told};
@@ -19,9 +19,9 @@ use crate::switchover_habits::leads_to;
 use crate::upgrade::{PATIENT, led_by};
 
 fn start_writers(stage: &Stage) -> Result<Writers> {
-    let service = Target::Service(CLIENT_SERVICE.to_owned());
+    let service = WriteTarget::Service(CLIENT_SERVICE.to_owned());
     let log = stage.folder.join("acknowledged");
-    Writers::steady(&stage.cluster, &service, 2, Duration::from_millis(50), &log)
+    Writers::start_steady(&stage.cluster, &service, 2, Duration::from_millis(50), &log)
 }
 
 fn expect_refusal(stage: &Stage, args: &[&str], code: &str) -> Result<()> {
@@ -37,7 +37,7 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
     cluster.sql(2, "STOP SLAVE")?;
     cluster.sql(
         0,
-        &format!("CREATE TABLE {DATABASE}.missed (id INT PRIMARY KEY)"),
+        &format!("CREATE TABLE {WRITER_DATABASE}.missed (id INT PRIMARY KEY)"),
     )?;
     for ordinal in [0, 1] {
         // Newer servers keep logs until a replica has read them.
@@ -55,7 +55,7 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
     cluster.exec(0, "chmod 000 /var/lib/mysql/ibdata1", "")?;
     cluster.sql(0, "SHUTDOWN")?;
     wait_until("db-0 is crash-looping", 2 * SOON, || {
-        let pod = cluster.get("pod/db-0")?.to_string();
+        let pod = cluster.get_object("pod/db-0")?.to_string();
         ensure!(pod.contains("CrashLoopBackOff"), "it still starts");
         Ok(())
     })?;
@@ -69,10 +69,10 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
 
     let volume = stage
         .faults
-        .on_node(cluster.pod(0)?.node()?, &cluster.volume(0)?)?;
+        .host_path(cluster.pod(0)?.node()?, &cluster.volume_path(0)?)?;
     fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(0o660))?;
     cluster.kubectl(&["delete", "pod", "db-0"])?;
-    wait_until("db-0 is back", 3 * SOON, || cluster.open(0))?;
+    wait_until("db-0 is back", 3 * SOON, || cluster.make_writable(0))?;
     stage.status(&Expected {
         exit: 3,
         codes: &["MDB303"],
@@ -90,7 +90,7 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
     )?;
     let written = writers.stop()?;
     led_by(stage, 1)?;
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.said(
         "a failover leaves a replica on the old primary, which returns writable",
         "kept the promoted server as the primary, and rebuilt the replica from it",
@@ -119,7 +119,7 @@ pub fn labels_survive_a_restart(stage: &Stage) -> Result<()> {
     leads_to(stage, "db-read", &["db-1", "db-2"])?;
 
     let written = writers.stop()?;
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.said(
         "Services select role labels that are not in the template",
         "`restart` labelled each new pod",
@@ -143,7 +143,7 @@ pub fn account_is_missing(stage: &Stage) -> Result<()> {
     done(stage, &[&switchover[..], &["--yes", PATIENT]].concat(), 0)?;
     let written = writers.stop()?;
     led_by(stage, 1)?;
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.said(
         "the replication account does not work on the new primary",
         "refused before writes stopped",
@@ -154,7 +154,7 @@ pub fn account_is_missing(stage: &Stage) -> Result<()> {
 pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let issued = rcgen::generate_simple_self_signed([CLIENT_SERVICE.to_owned()])?;
-    let configuration = cluster.get("configmap/db")?["data"]["db.cnf"].take();
+    let configuration = cluster.get_object("configmap/db")?["data"]["db.cnf"].take();
     let patch = json!({"data": {
         "tls.crt": issued.cert.pem(),
         "tls.key": issued.signing_key.serialize_pem(),
@@ -189,13 +189,13 @@ pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
     }
     let written = writers.stop()?;
     for replica in [1, 2] {
-        let source = cluster.source_of(replica)?;
+        let source = cluster.replication_source(replica)?;
         ensure!(
             source.as_deref() == Some(CLIENT_SERVICE),
             "db-{replica} replicates from {source:?}"
         );
     }
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.said(
         "the certificate names only the Service of the primary",
         "attached the replicas through that Service",

@@ -1,4 +1,5 @@
-//! `scale` while writers write: members are added and removed one at a time, volumes stay, and every acknowledged row is there.
+//! `scale` while writers write: members are added and removed one at a time, volumes stay, and
+//! every acknowledged row is there.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::process::Stdio;
@@ -7,19 +8,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::Kind;
-use bed::testing::writers::{Acknowledged, Target, Writers};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::shape::ClusterKind;
+use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::{Value, json};
 
 use crate::grastate::{nothing_left, on_volume};
 use crate::stage::{SOON, Stage};
 
-/// Two SSTs one after the other on a busy machine, after a check that the heartbeat of a dead holder stands still.
+/// Two SSTs one after the other on a busy machine, after a check that the heartbeat of a dead
+/// holder stands still.
 const LIMIT: Duration = Duration::from_secs(550);
 
-pub fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
+pub fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let began = Instant::now();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
@@ -38,7 +40,7 @@ pub fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
     Ok(ended)
 }
 
-pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<Ended> {
+pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<ProcessOutput> {
     let ended = plugin(
         stage,
         &[
@@ -55,7 +57,7 @@ pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<E
 }
 
 /// The output contains `words`, however its lines are broken.
-pub fn says(ended: &Ended, words: &str) -> Result<()> {
+pub fn says(ended: &ProcessOutput, words: &str) -> Result<()> {
     let told = ended
         .stdout
         .split_whitespace()
@@ -68,7 +70,7 @@ pub fn says(ended: &Ended, words: &str) -> Result<()> {
 /// The cluster is healthy with this number of members, and no object of the plugin is left.
 fn whole(stage: &Stage, members: u32) -> Result<()> {
     stage.cluster.with_members(members).wait_healthy(SOON)?;
-    let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
+    let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
     ensure!(
         journal["data"]["current"].is_null(),
         "the journal is not closed: {journal:#}"
@@ -77,12 +79,15 @@ fn whole(stage: &Stage, members: u32) -> Result<()> {
 }
 
 fn claim(stage: &Stage, ordinal: u32) -> String {
-    format!("pvc/{}-db-{ordinal}", stage.cluster.shape.layout().claim)
+    format!(
+        "pvc/{}-db-{ordinal}",
+        stage.cluster.shape.layout().claim_name
+    )
 }
 
 /// The uid of the PVC of an ordinal, which must not be about to be deleted.
 pub fn kept(stage: &Stage, ordinal: u32) -> Result<String> {
-    let claim = stage.cluster.get(&claim(stage, ordinal))?;
+    let claim = stage.cluster.get_object(&claim(stage, ordinal))?;
     let metadata = &claim["metadata"];
     ensure!(
         metadata["deletionTimestamp"].is_null() && metadata["ownerReferences"].is_null(),
@@ -107,18 +112,19 @@ pub fn forget(stage: &Stage, ordinals: &[u32]) -> Result<()> {
 /// Runs `work` while writers write; then every acknowledged row is on every one of `members`.
 pub fn written(
     stage: &Stage,
-    target: &Target,
+    target: &WriteTarget,
     members: u32,
     work: impl FnOnce() -> Result<()>,
-) -> Result<(Acknowledged, Duration)> {
-    // A new replica applies with one thread what several writers write on the same two cores: it would never catch up.
-    let (writers, rest) = if stage.cluster.shape.kind == Kind::Replication {
+) -> Result<(AcknowledgedRows, Duration)> {
+    // A new replica applies with one thread what several writers write on the same two cores: it
+    // would never catch up.
+    let (writers, rest) = if stage.cluster.shape.kind == ClusterKind::Replication {
         (1, 4)
     } else {
         (3, 0)
     };
     let rest = Duration::from_millis(rest);
-    let writers = Writers::resting(
+    let writers = Writers::start_with_delay(
         &stage.cluster,
         target,
         writers,
@@ -133,15 +139,15 @@ pub fn written(
     let written = writers.stop()?;
     eprintln!(
         "         {} rows acknowledged, longest gap {:.1} s, {} errors",
-        written.acknowledged.rows(),
+        written.acknowledged.row_count(),
         written.longest_gap.as_secs_f32(),
-        written.errors
+        written.error_count
     );
     ensure!(
-        written.acknowledged.rows() > 100,
+        written.acknowledged.row_count() > 100,
         "hardly a row was written: {written:?}"
     );
-    oracle::check(&stage.cluster.with_members(members), &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster.with_members(members), &written.acknowledged)?;
     Ok((written.acknowledged, took))
 }
 
@@ -149,13 +155,13 @@ pub fn record(
     stage: &Stage,
     fault: &str,
     did: &str,
-    (acknowledged, took): &(Acknowledged, Duration),
+    (acknowledged, took): &(AcknowledgedRows, Duration),
 ) -> Result<()> {
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: fault.to_owned(),
-        did: did.to_owned(),
-        took: Some(*took),
-        acknowledged: Some(acknowledged.rows()),
+        plugin_actions: did.to_owned(),
+        duration: Some(*took),
+        acknowledged_rows: Some(acknowledged.row_count()),
     })
 }
 
@@ -163,7 +169,7 @@ pub fn record(
 pub fn out_and_in(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let uid = stage.cluster.pod(0)?.uid;
-    let done = written(stage, &Target::Any, 3, || {
+    let done = written(stage, &WriteTarget::Any, 3, || {
         scale(stage, 5, &[], 0)?;
         let before = [kept(stage, 3)?, kept(stage, 4)?];
         says(
@@ -240,7 +246,7 @@ pub fn stale_volumes(stage: &Stage) -> Result<()> {
         kept(stage, 3)? == before && stage.cluster.pods()?.len() == 3,
         "the volume was touched"
     );
-    let done = written(stage, &Target::Any, 4, || {
+    let done = written(stage, &WriteTarget::Any, 4, || {
         scale(stage, 4, &["--prune-pvcs", &words], 0).map(drop)
     })?;
     ensure!(kept(stage, 3)? != before, "the volume is the old one");
@@ -269,7 +275,7 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
     };
     policy("Delete")?;
     let before = kept_of_member(stage, 2)?;
-    let done = written(stage, &Target::Any, 3, || {
+    let done = written(stage, &WriteTarget::Any, 3, || {
         scale(stage, 2, &[], 0)?;
         ensure!(
             set(stage)?["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete",
@@ -291,7 +297,7 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
 
 /// As [`kept`], for a PVC that the set may own.
 fn kept_of_member(stage: &Stage, ordinal: u32) -> Result<String> {
-    let claim = stage.cluster.get(&claim(stage, ordinal))?;
+    let claim = stage.cluster.get_object(&claim(stage, ordinal))?;
     claim["metadata"]["uid"]
         .as_str()
         .map(str::to_owned)
@@ -300,7 +306,7 @@ fn kept_of_member(stage: &Stage, ordinal: u32) -> Result<String> {
 
 /// A new replica starts from a copy of another one while writers write, and is removed again.
 pub fn new_replica(stage: &Stage) -> Result<()> {
-    let done = written(stage, &Target::Pod(0), 4, || {
+    let done = written(stage, &WriteTarget::Pod(0), 4, || {
         says(&scale(stage, 4, &[], 0)?, "db has 4 members")
     })?;
     says(
@@ -316,8 +322,8 @@ pub fn new_replica(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 22 of replication: new replicas start from a copy of another one, or resume where they stopped, and the last one is removed while
-/// writers write.
+/// Row 22 of replication: new replicas start from a copy of another one, or resume where they
+/// stopped, and the last one is removed while writers write.
 pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
     let prune = || {
         says(
@@ -325,10 +331,10 @@ pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
             "every member has all transactions of its log",
         )
     };
-    let out = written(stage, &Target::Pod(0), 5, || {
+    let out = written(stage, &WriteTarget::Pod(0), 5, || {
         says(&scale(stage, 5, &[], 0)?, "db has 5 members")
     })?;
-    let done = written(stage, &Target::Pod(0), 3, || {
+    let done = written(stage, &WriteTarget::Pod(0), 3, || {
         says(
             &scale(stage, 3, &["--current-replicas", "5"], 0)?,
             "the volumes of db-3, db-4 are kept",
@@ -354,18 +360,19 @@ pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
         ensure!(before != kept(stage, 2)?, "the volume is the old one");
         Ok(())
     })?;
-    let rows = out.0.rows() + done.0.rows();
-    stage.record(Record {
+    let rows = out.0.row_count() + done.0.row_count();
+    stage.record(TrialRecord {
         fault: "none: 3 to 5 to 3 to 5 to 3 to 1 to 3 to 2 to 3 servers, while writers write".to_owned(),
-        did: "gave each new replica a copy of another one before it started; kept the volumes of those that left, and had them go on \
+        plugin_actions: "gave each new replica a copy of another one before it started; kept the volumes of those that left, and had them go on \
               there, or deleted them when every server had logged what they held"
             .to_owned(),
-        took: Some(out.1 + done.1),
-        acknowledged: Some(rows),
+        duration: Some(out.1 + done.1),
+        acknowledged_rows: Some(rows),
     })
 }
 
-/// Row 23 of replication: the volume of a server that was primary for a moment, and has transactions that no other server has.
+/// Row 23 of replication: the volume of a server that was primary for a moment, and has
+/// transactions that no other server has.
 pub fn former_primary(stage: &Stage) -> Result<()> {
     stage.cluster.sql(
         2,
@@ -400,7 +407,7 @@ pub fn former_primary(stage: &Stage) -> Result<()> {
     let words = words
         .with_context(|| format!("no words: {}", refused.stdout))?
         .to_owned();
-    let done = written(stage, &Target::Pod(0), 3, || {
+    let done = written(stage, &WriteTarget::Pod(0), 3, || {
         scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
     })?;
     ensure!(kept(stage, 2)? != before, "the volume is the old one");
@@ -416,9 +423,10 @@ pub fn former_primary(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The plugin is killed while it copies the data to a new replica: once the operation is reverted, and once it is resumed.
+/// The plugin is killed while it copies the data to a new replica: once the operation is reverted,
+/// and once it is resumed.
 pub fn seeding_killed(stage: &Stage) -> Result<()> {
-    let done = written(stage, &Target::Pod(0), 4, || {
+    let done = written(stage, &WriteTarget::Pod(0), 4, || {
         kill_in_seeding(stage)?;
         says(&scale(stage, 3, &[], 5)?, "MDB701")?;
         plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
@@ -481,12 +489,13 @@ fn kill_in_seeding(stage: &Stage) -> Result<()> {
     reached.map(drop)
 }
 
-/// Row 22 of mariadb-operator: it copies the data to one more replica while writers write, and removes that replica again. The second
-/// time, leftovers of the operator's first backup would exclude every node but one.
+/// Row 22 of mariadb-operator: it copies the data to one more replica while writers write, and
+/// removes that replica again. The second time, leftovers of the operator's first backup would
+/// exclude every node but one.
 pub fn operated(stage: &Stage) -> Result<()> {
     says(&scale(stage, 4, &[], 5)?, "MDB776")?;
     model_of_backups(stage)?;
-    let clients = Target::Service("db-primary".to_owned());
+    let clients = WriteTarget::Service("db-primary".to_owned());
     let uids = || {
         (0..3)
             .map(|ordinal| Ok(stage.cluster.pod(ordinal)?.uid))
@@ -495,7 +504,7 @@ pub fn operated(stage: &Stage) -> Result<()> {
     let before = uids()?;
     let out = written(stage, &clients, 4, || scale(stage, 4, &[], 0).map(drop))?;
     ensure!(
-        stage.cluster.get("pvc/db-pb-scaleout").is_err(),
+        stage.cluster.get_object("pvc/db-pb-scaleout").is_err(),
         "the claim of the backup is left"
     );
     written(stage, &clients, 3, || {
@@ -530,9 +539,9 @@ fn model_of_backups(stage: &Stage) -> Result<()> {
             }},
         },
     })])?;
-    // Volumes of this bed are node-local: the new replica has to run on the node of the backup, beside another one. The object can allow
-    // this only when it is created.
-    let mut object = stage.cluster.get("mariadb.k8s.mariadb.com/db")?;
+    // Volumes of this bed are node-local: the new replica has to run on the node of the backup,
+    // beside another one. The object can allow this only when it is created.
+    let mut object = stage.cluster.get_object("mariadb.k8s.mariadb.com/db")?;
     object["spec"]["affinity"] = json!({"antiAffinityEnabled": false});
     object["spec"]["replication"]["replica"]["bootstrapFrom"] =
         json!({"physicalBackupTemplateRef": {"name": "db-model"}});
@@ -554,9 +563,10 @@ fn model_of_backups(stage: &Stage) -> Result<()> {
     stage.cluster.wait_healthy(SOON * 4).map(drop)
 }
 
-/// The plugin is killed during scale-outs and scale-ins: one operation is resumed, and two are reverted.
+/// The plugin is killed during scale-outs and scale-ins: one operation is resumed, and two are
+/// reverted.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let done = written(stage, &Target::Any, 3, || {
+    let done = written(stage, &WriteTarget::Any, 3, || {
         kill_when(stage, 5, |replicas| replicas == 4)?;
         says(&scale(stage, 3, &[], 5)?, "MDB701")?;
         plugin(stage, &["operation", "resume", "db", "-y"], 0)?;
@@ -582,7 +592,8 @@ pub fn killed(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Starts the plugin, and kills it up to four seconds after `is_so` holds: the name of the trial determines the moment.
+/// Starts the plugin, and kills it up to four seconds after `is_so` holds: the name of the trial
+/// determines the moment.
 fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> {
     let args = [
         "scale",
@@ -616,14 +627,14 @@ fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> 
 }
 
 fn set(stage: &Stage) -> Result<Value> {
-    stage.cluster.get("statefulset/db")
+    stage.cluster.get_object("statefulset/db")
 }
 
 /// The SST to a third member stalls, so that its liveness probe kills it.
 pub fn probe_kills_joiner(stage: &Stage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         2,
         &stage.folder.join("acknowledged"),
     )?;
@@ -646,7 +657,7 @@ pub fn probe_kills_joiner(stage: &Stage) -> Result<()> {
     drop(stalled_sst?);
     plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
     whole(stage, 2)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     stage.said(
         "a liveness probe kills the joiner during its SST",
         "`scale` named the probe; `operation abort` removed the joiner",

@@ -1,4 +1,5 @@
-//! `sql` on real servers: which server runs a statement, exact values, what is refused, and what is stopped.
+//! `sql` on real servers: which server runs a statement, exact values, what is refused, and what is
+//! stopped.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -7,8 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::audit::AuditLog;
-use bed::testing::run::{Ended, run, wait_until};
+use bed::testing::audit::AuditLogCursor;
+use bed::testing::run::{ProcessOutput, run_with_timeout, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -32,8 +33,8 @@ fn command(stage: &Stage, args: &[&str]) -> Command {
     stage.plugin.command(&all)
 }
 
-fn sql(stage: &Stage, args: &[&str]) -> Result<Ended> {
-    run(command(stage, args), "", LIMIT)
+fn sql(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
+    run_with_timeout(command(stage, args), "", LIMIT)
 }
 
 /// The rows of the only result set of the only statement.
@@ -49,7 +50,7 @@ fn rows(stage: &Stage, args: &[&str]) -> Result<Value> {
     Ok(document["statements"][0]["resultSets"][0]["rows"].clone())
 }
 
-fn expect(what: &str, seen: &Ended, code: i32, says: &str) -> Result<()> {
+fn expect(what: &str, seen: &ProcessOutput, code: i32, says: &str) -> Result<()> {
     ensure!(
         seen.code == Some(code),
         "{what}: exit code {:?} instead of {code}: {}{}",
@@ -169,7 +170,7 @@ pub fn values_are_exact(stage: &Stage) -> Result<()> {
         0,
         "NULL  'NULL'     0x00FF41  é✓漢  l\\n\\tx\\  <x>&\"  1.50  {}",
     )?;
-    let file = run(
+    let file = run_with_timeout(
         command(stage, &["-"]),
         "-- a file\nDELIMITER //\nSELECT 'a;b' x//\nDELIMITER ;\nSHOW DATABASES LIKE 'trial';",
         LIMIT,
@@ -385,7 +386,8 @@ pub fn accounts(stage: &Stage) -> Result<()> {
         "-e",
         "SHOW STATUS LIKE 'Ssl_cipher'",
     ];
-    // Before 11.4, a server has no certificate unless one is configured, so the account cannot log in.
+    // Before 11.4, a server has no certificate unless one is configured, so the account cannot log
+    // in.
     let (exit, says) = if stage.cluster.sql(0, "SELECT @@have_ssl")? == "YES" {
         (0, "TLS_")
     } else {
@@ -401,7 +403,7 @@ pub fn accounts(stage: &Stage) -> Result<()> {
 
 /// No password and no SQL in any argument list or in the audit log.
 pub fn nothing_leaks(stage: &Stage) -> Result<()> {
-    let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
+    let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let pods = stage.cluster.pods()?;
     let done = AtomicBool::new(false);
     let (printed, lines) = thread::scope(|scope| {
@@ -432,7 +434,7 @@ pub fn nothing_leaks(stage: &Stage) -> Result<()> {
         lines.iter().any(|line| line.contains("--binary-mode")),
         "no client of the plugin was ever seen: {lines:?}"
     );
-    let audited = audit.since()?;
+    let audited = audit.read_new_lines()?;
     ensure!(audited.contains("/exec"), "the audit log holds no exec");
     let printed = printed?;
     for secret in stage
@@ -462,7 +464,7 @@ pub fn large_input_stops_at_an_error(stage: &Stage) -> Result<()> {
     for id in (1..=200).chain([7]).chain(201..=400) {
         input += &format!("INSERT INTO loaded VALUES ({id});\n");
     }
-    let loaded = run(command(stage, &["--write", "-D", "trial"]), &input, LIMIT)?;
+    let loaded = run_with_timeout(command(stage, &["--write", "-D", "trial"]), &input, LIMIT)?;
     let count = rows(stage, &["-e", "SELECT COUNT(*) FROM trial.loaded"])?;
     sql(stage, &["--write", "-e", "DROP TABLE trial.loaded"])?;
 

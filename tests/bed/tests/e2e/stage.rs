@@ -5,13 +5,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use bed::images::Pair;
-use bed::testing::cluster::{Cluster, Wsrep};
-use bed::testing::faults::{Faults, Lasting};
-use bed::testing::plugin::{Plugin, Seen};
-use bed::testing::reliability::{self, Place, Record};
+use bed::images::UpgradePair;
+use bed::testing::cluster::{TestCluster, WsrepStatus};
+use bed::testing::faults::{ActiveFault, FaultInjector};
+use bed::testing::plugin::{Plugin, StatusOutput};
+use bed::testing::reliability::{self, TrialRecord, TrialSetup};
 use bed::testing::run::wait_until;
-use bed::testing::shape::Source;
+use bed::testing::shape::ManifestSource;
 
 /// Long enough for anything that a healthy machine does by itself.
 pub const SOON: Duration = Duration::from_secs(60);
@@ -21,11 +21,11 @@ pub struct Stage {
     pub trial: String,
     /// The folder in which the bed keeps the records of trials.
     pub root: PathBuf,
-    pub cluster: Cluster,
+    pub cluster: TestCluster,
     /// Images of the cluster's series, for upgrades.
-    pub images: Pair,
+    pub images: UpgradePair,
     pub plugin: Plugin,
-    pub faults: Faults,
+    pub faults: FaultInjector,
     /// Kept when the trial fails.
     pub folder: PathBuf,
 }
@@ -44,23 +44,26 @@ pub struct Expected<'a> {
 
 impl Stage {
     /// Keeps the result of this trial for `docs/reliability.md`. The last call of a trial.
-    pub fn record(&self, record: Record) -> Result<()> {
+    pub fn record(&self, record: TrialRecord) -> Result<()> {
         let shape = &self.cluster.shape;
         let source = match shape.source {
-            Source::Operator => "mariadb-operator",
-            Source::Bitnami => "Bitnami chart",
-            Source::Plain(_) | Source::Habit(_) | Source::Mix(_) => "StatefulSet",
+            ManifestSource::Operator => "mariadb-operator",
+            ManifestSource::Bitnami => "Bitnami chart",
+            ManifestSource::Plain(_) | ManifestSource::Habit(_) | ManifestSource::Mix(_) => {
+                "StatefulSet"
+            }
         };
-        let place = Place {
+        let place = TrialSetup {
             topology: format!("{:?}", shape.kind),
             source: source.to_owned(),
             version: shape.version.to_string(),
         };
-        reliability::keep(&self.root, &self.trial, place, record)
+        reliability::save_record(&self.root, &self.trial, place, record)
     }
 
-    /// Keeps the result of a trial of `status`: the first findings, as written. The last call of a trial.
-    pub fn saw(&self, fault: &str, seen: &Seen) -> Result<()> {
+    /// Keeps the result of a trial of `status`: the first findings, as written. The last call of a
+    /// trial.
+    pub fn saw(&self, fault: &str, seen: &StatusOutput) -> Result<()> {
         let worrying = seen
             .findings()
             .filter(|finding| finding["severity"] != "info")
@@ -75,24 +78,26 @@ impl Stage {
 
     /// Keeps the result of a trial that changed nothing.
     pub fn said(&self, fault: &str, said: &str) -> Result<()> {
-        let (fault, did) = (fault.to_owned(), said.to_owned());
-        self.record(Record {
+        let fault = fault.to_owned();
+        let plugin_actions = said.to_owned();
+        self.record(TrialRecord {
             fault,
-            did,
-            took: None,
-            acknowledged: None,
+            plugin_actions,
+            duration: None,
+            acknowledged_rows: None,
         })
     }
 
-    /// Runs `status` as the administrator and compares. It has a long pod timeout: the machine may be busy with other clusters.
-    pub fn status(&self, expected: &Expected<'_>) -> Result<Seen> {
+    /// Runs `status` as the administrator and compares. It has a long pod timeout: the machine may
+    /// be busy with other clusters.
+    pub fn status(&self, expected: &Expected<'_>) -> Result<StatusOutput> {
         let seen = self.plugin.status(&self.cluster, &["--pod-timeout=15s"])?;
         compare(&seen, expected)?;
         Ok(seen)
     }
 
     /// As [`Self::status`], with the default timeouts.
-    pub fn status_in_time(&self, expected: &Expected<'_>) -> Result<Seen> {
+    pub fn status_in_time(&self, expected: &Expected<'_>) -> Result<StatusOutput> {
         let seen = self.plugin.status(&self.cluster, &[])?;
         compare(&seen, expected)?;
         Ok(seen)
@@ -103,7 +108,7 @@ impl Stage {
         &self,
         what: &str,
         ordinals: &[u32],
-        is_so: impl Fn(&Wsrep) -> bool,
+        is_so: impl Fn(&WsrepStatus) -> bool,
     ) -> Result<Duration> {
         wait_until(what, SOON, || {
             for ordinal in ordinals {
@@ -115,7 +120,7 @@ impl Stage {
     }
 
     /// Waits until an SST to the third member begins, and stops its processes at the donor.
-    pub fn hold_copy(&self) -> Result<Lasting> {
+    pub fn hold_copy(&self) -> Result<ActiveFault> {
         let possible = [self.cluster.pod(0)?, self.cluster.pod(1)?];
         let began = Instant::now();
         loop {
@@ -126,7 +131,7 @@ impl Stage {
                 .flat_map(|donor| copies.map(|copy| (donor, copy)));
             if let Some(paused) = both
                 .into_iter()
-                .find_map(|(donor, copy)| self.faults.pause(donor, copy).ok())
+                .find_map(|(donor, copy)| self.faults.pause_process(donor, copy).ok())
             {
                 return Ok(paused);
             }
@@ -136,14 +141,14 @@ impl Stage {
         }
     }
 
-    pub fn wsrep(&self, ordinal: u32) -> Result<Wsrep> {
-        Wsrep::of(&mut self.cluster.connect(&self.cluster.pod(ordinal)?)?)
+    pub fn wsrep(&self, ordinal: u32) -> Result<WsrepStatus> {
+        WsrepStatus::query(&mut self.cluster.connect(&self.cluster.pod(ordinal)?)?)
     }
 }
 
-pub fn compare(seen: &Seen, expected: &Expected<'_>) -> Result<()> {
+pub fn compare(seen: &StatusOutput, expected: &Expected<'_>) -> Result<()> {
     let mut wrong = Vec::new();
-    for (form, ended) in [("table", &seen.table), ("json", &seen.structured)] {
+    for (form, ended) in [("table", &seen.table_run), ("json", &seen.json_run)] {
         if ended.code != Some(expected.exit) {
             wrong.push(format!(
                 "exit code {:?} of the {form} instead of {}",
@@ -151,7 +156,7 @@ pub fn compare(seen: &Seen, expected: &Expected<'_>) -> Result<()> {
             ));
         }
     }
-    let codes = seen.codes();
+    let codes = seen.finding_codes();
     wrong.extend(
         expected
             .codes
@@ -170,11 +175,15 @@ pub fn compare(seen: &Seen, expected: &Expected<'_>) -> Result<()> {
         expected
             .says
             .iter()
-            .filter(|text| !seen.table.stdout.contains(**text))
+            .filter(|text| !seen.table_run.stdout.contains(**text))
             .map(|text| format!("the table does not contain {text:?}")),
     );
     if wrong.is_empty() {
         return Ok(());
     }
-    bail!("{}; findings {codes:?}\n{}", wrong.join("; "), seen.told())
+    bail!(
+        "{}; findings {codes:?}\n{}",
+        wrong.join("; "),
+        seen.transcript()
+    )
 }

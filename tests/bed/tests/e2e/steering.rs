@@ -1,15 +1,16 @@
-//! Operations on clusters of mariadb-operator: the plugin lets the operator recover where its choice is correct, suspends it where its
-//! choice would be wrong, and leaves no setting that it uses later (rows 6 and 14 of the fault matrix; safety F4).
+//! Operations on clusters of mariadb-operator: the plugin lets the operator recover where its
+//! choice is correct, suspends it where its choice would be wrong, and leaves no setting that it
+//! uses later (rows 6 and 14 of the fault matrix; safety F4).
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable;
 use serde_json::{Value, json};
 
@@ -19,8 +20,8 @@ use crate::stage::{Expected, SOON, Stage};
 /// The operator restarts one pod after the other, each with its own probes, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(900);
 
-/// A forced bootstrap was left set, and names the member that is behind. All servers are killed: the operator alone would discard the
-/// rows of the others.
+/// A forced bootstrap was left set, and names the member that is behind. All servers are killed:
+/// the operator alone would discard the rows of the others.
 pub fn would_lose(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     patch(
@@ -29,7 +30,7 @@ pub fn would_lose(stage: &Stage) -> Result<()> {
     )?;
     let cut = fall_behind(stage)?;
     outage::kill(stage, &[0, 1, 2])?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     let (took, recovered) = timed(|| run(stage, &["galera", "recover", "db", "-y"], 0))?;
     let said = recovered["said"].as_str().unwrap_or_default();
     ensure!(
@@ -47,15 +48,15 @@ pub fn would_lose(stage: &Stage) -> Result<()> {
             "db-{ordinal} holds {rows} of 20 rows\n{recovered:#}"
         );
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "forceClusterBootstrapInPod was left and names the member behind; all killed"
             .to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "suspended the operator, elected from all files, named that pod to it; {}",
             recovered["message"]
         ),
-        took: Some(took),
-        acknowledged: Some(20),
+        duration: Some(took),
+        acknowledged_rows: Some(20),
     })
 }
 
@@ -64,7 +65,7 @@ pub fn chosen(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let cut = fall_behind(stage)?;
     outage::kill(stage, &[0, 1, 2])?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     let (took, bootstrapped) = timed(|| run(stage, &["galera", "bootstrap", "db-1", "-y"], 0))?;
     let said = bootstrapped["said"].as_str().unwrap_or_default();
     ensure!(
@@ -82,11 +83,11 @@ pub fn chosen(stage: &Stage) -> Result<()> {
             "db-{ordinal} holds {rows} of 20 rows\n{bootstrapped:#}"
         );
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "one member cut off and behind, then all killed; the user chooses db-1 (`galera bootstrap`)".to_owned(),
-        did: format!("suspended the operator, founded from db-1, gave it back; {}", bootstrapped["message"]),
-        took: Some(took),
-        acknowledged: Some(20),
+        plugin_actions: format!("suspended the operator, founded from db-1, gave it back; {}", bootstrapped["message"]),
+        duration: Some(took),
+        acknowledged_rows: Some(20),
     })
 }
 
@@ -99,16 +100,16 @@ pub fn left_alone(stage: &Stage) -> Result<()> {
     ensure!(recovered["outcome"] == "nothingToDo", "{recovered:#}");
     let written = writers.stop()?;
     stage.cluster.wait_healthy(SOON * 3)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     ensure!(
         !said(stage)?["suspend"].as_bool().unwrap_or(false),
         "it was suspended"
     );
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "all servers killed while writers write, no saved view left".to_owned(),
-        did: "saw that the operator would choose right, and waited for it".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "saw that the operator would choose right, and waited for it".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -169,17 +170,17 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
     let took = began.elapsed();
     let written = writers.stop()?;
     whole(stage, &history)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "none: `stop`, then `start`, while writers write".to_owned(),
-        did: "suspended the operator, stopped all in order; named the last one to it and let it work again".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "suspended the operator, stopped all in order; named the last one to it and let it work again".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// Every member is Synced with the same state UUID as before, the operator is not suspended, and no setting is left that it would use
-/// later.
+/// Every member is Synced with the same state UUID as before, the operator is not suspended, and no
+/// setting is left that it would use later.
 fn whole(stage: &Stage, history: &str) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
     nothing_left(stage)?;
@@ -223,7 +224,7 @@ fn write(stage: &Stage) -> Result<Writers> {
     account(stage)?;
     Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         2,
         &stage.folder.join("acknowledged"),
     )
@@ -242,14 +243,14 @@ pub fn account(stage: &Stage) -> Result<()> {
 }
 
 /// Disconnects db-2 while the others write twenty rows.
-fn fall_behind(stage: &Stage) -> Result<Vec<Lasting>> {
+fn fall_behind(stage: &Stage) -> Result<Vec<ActiveFault>> {
     let pods = stage.cluster.pods()?;
     let [a, b, c] = pods.as_slice() else {
         anyhow::bail!("three pods")
     };
     let cut = stage.faults.partition(&[a, b], &[c])?;
     stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     let mut writer = stage.cluster.connect(a)?;
     writer.query_drop("CREATE DATABASE IF NOT EXISTS trial")?;
@@ -281,7 +282,7 @@ fn run(stage: &Stage, args: &[&str], exit: i32) -> Result<Value> {
         ],
     ]
     .concat();
-    let ended: Ended = stage.plugin.run_within(&args, LIMIT)?;
+    let ended: ProcessOutput = stage.plugin.run_within(&args, LIMIT)?;
     let told = || {
         format!(
             "{args:?}: exit {:?}\n{}{}",
@@ -315,7 +316,7 @@ fn patch(stage: &Stage, spec: &Value) -> Result<()> {
 
 /// `spec` of the cluster's `MariaDB` object.
 fn said(stage: &Stage) -> Result<Value> {
-    Ok(stage.cluster.get("mariadb.k8s.mariadb.com/db")?["spec"].clone())
+    Ok(stage.cluster.get_object("mariadb.k8s.mariadb.com/db")?["spec"].clone())
 }
 
 fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(Duration, T)> {

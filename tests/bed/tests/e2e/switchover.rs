@@ -1,14 +1,15 @@
-//! `switchover` while writers write: repeated, on clusters of mariadb-operator, and killed before it ends.
+//! `switchover` while writers write: repeated, on clusters of mariadb-operator, and killed before
+//! it ends.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::{CLIENT_SERVICE, DATABASE, Source};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::shape::{CLIENT_SERVICE, ManifestSource, WRITER_DATABASE};
+use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 use serde_json::{Value, json};
 
@@ -31,21 +32,23 @@ pub fn fifty_times(stage: &Stage) -> Result<()> {
 }
 
 fn switched(stage: &Stage, times: u32) -> Result<()> {
-    let is_operated = stage.cluster.shape.source == Source::Operator;
-    // mariadb-operator makes the new primary writable before the replicas have their positions: clients have to use its Service.
+    let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
+    // mariadb-operator makes the new primary writable before the replicas have their positions:
+    // clients have to use its Service.
     let target = if is_operated {
-        Target::Service("db-primary".to_owned())
+        WriteTarget::Service("db-primary".to_owned())
     } else {
-        Target::Writable
+        WriteTarget::Writable
     };
-    let writers = Writers::steady(
+    let writers = Writers::start_steady(
         &stage.cluster,
         &target,
         3,
         REST,
         &stage.folder.join("acknowledged"),
     )?;
-    let (mut gaps, began) = (Vec::new(), Instant::now());
+    let mut gaps = Vec::new();
+    let began = Instant::now();
     for number in 1..=times {
         let to = format!("db-{}", number % 3);
         std::thread::sleep(Duration::from_secs(1));
@@ -67,10 +70,11 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
     let took = began.elapsed() / times;
     let written = writers.stop()?;
     stage.cluster.wait_healthy(SOON)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     stage.status(&Expected::default())?;
     gaps.sort_unstable();
-    let (median, longest) = (gaps[gaps.len() / 2], *gaps.last().context("a gap")?);
+    let median = gaps[gaps.len() / 2];
+    let longest = *gaps.last().context("a gap")?;
     let figures = format!(
         "writers waited {:.2} s (median), {:.2} s at most",
         median.as_secs_f32(),
@@ -83,19 +87,19 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
     if !is_operated {
         led_by(stage, times % 3)?;
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: format!("none: {times} switchovers, while writers write"),
-        did: format!("moved the primary each time; {figures}"),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: format!("moved the primary each time; {figures}"),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// What clients of the Service see, with the plugin and without it, in turns.
 pub fn compared(stage: &Stage) -> Result<()> {
     const ROUNDS: usize = 3;
-    let is_operated = stage.cluster.shape.source == Source::Operator;
-    let target = Target::Service(
+    let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
+    let target = WriteTarget::Service(
         if is_operated {
             "db-primary"
         } else {
@@ -112,9 +116,10 @@ pub fn compared(stage: &Stage) -> Result<()> {
                 .map(drop)
         })?;
     }
-    let (mut figures, mut rows) = (Vec::new(), 0);
+    let mut figures = Vec::new();
+    let mut rows = 0;
     for with_plugin in [true, false].repeat(ROUNDS) {
-        let writers = Writers::steady(
+        let writers = Writers::start_steady(
             &stage.cluster,
             &target,
             3,
@@ -142,8 +147,8 @@ pub fn compared(stage: &Stage) -> Result<()> {
         thread::sleep(Duration::from_secs(3));
         let written = writers.stop()?;
         stage.cluster.wait_healthy(SOON)?;
-        oracle::check(&stage.cluster, &written.acknowledged)?;
-        rows += written.acknowledged.rows();
+        oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+        rows += written.acknowledged.row_count();
         let way = if with_plugin { "with" } else { "without" };
         let figure = format!(
             "{way} the plugin {:.2} s",
@@ -154,11 +159,11 @@ pub fn compared(stage: &Stage) -> Result<()> {
     }
     let fault =
         "none: switchovers with and without the plugin, while writers use the Service".to_owned();
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault,
-        did: figures.join(", "),
-        took: None,
-        acknowledged: Some(rows),
+        plugin_actions: figures.join(", "),
+        duration: None,
+        acknowledged_rows: Some(rows),
     })
 }
 
@@ -200,16 +205,14 @@ fn by_hand(stage: &Stage, old: u32, new: u32) -> Result<()> {
 }
 
 fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
-    let (object, change) = (
-        stage.cluster.shape.target(),
-        json!({"spec": {"replication": {"primary": {"podIndex": new}}}}),
-    );
+    let object = stage.cluster.shape.target();
+    let change = json!({"spec": {"replication": {"primary": {"podIndex": new}}}});
     stage
         .cluster
         .kubectl(&["patch", &object, "--type=merge", "-p", &change.to_string()])?;
     let is_moved = || {
         ensure!(
-            stage.cluster.get(&object)?["status"]["currentPrimaryPodIndex"] == new,
+            stage.cluster.get_object(&object)?["status"]["currentPrimaryPodIndex"] == new,
             "not yet"
         );
         Ok(())
@@ -217,17 +220,19 @@ fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
     wait_until("the operator has moved the primary", SOON, is_moved).map(drop)
 }
 
-/// Two users choose different servers at the same time. Afterwards the pod of the old primary is replaced, and stays a replica.
+/// Two users choose different servers at the same time. Afterwards the pod of the old primary is
+/// replaced, and stays a replica.
 pub fn two_at_once(stage: &Stage) -> Result<()> {
-    let writers = Writers::steady(
+    let writers = Writers::start_steady(
         &stage.cluster,
-        &Target::Writable,
+        &WriteTarget::Writable,
         3,
         REST,
         &stage.folder.join("two"),
     )?;
     let old = primary(stage)?;
-    let (pod, choices) = (format!("db-{old}"), [(old + 1) % 3, (old + 2) % 3]);
+    let pod = format!("db-{old}");
+    let choices = [(old + 1) % 3, (old + 2) % 3];
     let start = |to| {
         begin(
             stage,
@@ -243,7 +248,8 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
             ],
         )
     };
-    let (mut one, mut other) = (start(choices[0])?, start(choices[1])?);
+    let mut one = start(choices[0])?;
+    let mut other = start(choices[1])?;
     let exits = [one.wait()?.code(), other.wait()?.code()];
     ensure!(
         exits.contains(&Some(0)) && exits.contains(&Some(5)),
@@ -252,19 +258,19 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
     stage.cluster.kubectl(&["delete", "pod", &pod])?;
     let written = writers.stop()?;
     led_by(stage, choices[usize::from(exits[1] == Some(0))])?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     stage.said(
         "two users run `switchover` at once; the old primary restarts",
         "one was refused; the old primary stayed a replica",
     )
 }
 
-/// The plugin is killed as soon as the old primary is read-only: `operation resume` finishes the switchover, `operation abort` reverts
-/// it.
+/// The plugin is killed as soon as the old primary is read-only: `operation resume` finishes the
+/// switchover, `operation abort` reverts it.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let writers = Writers::steady(
+    let writers = Writers::start_steady(
         &stage.cluster,
-        &Target::Writable,
+        &WriteTarget::Writable,
         3,
         REST,
         &stage.folder.join("killed"),
@@ -299,18 +305,18 @@ pub fn killed(stage: &Stage) -> Result<()> {
         );
     }
     let written = writers.stop()?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "the plugin is killed during a switchover, while no client can write".to_owned(),
-        did: "`operation resume` finished it, `operation abort` gave the role back or left it with the promoted server"
+        plugin_actions: "`operation resume` finished it, `operation abort` gave the role back or left it with the promoted server"
             .to_owned(),
-        took: Some(began.elapsed()),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// The writers of a Galera cluster use one member, and keep their connections. `--drain` closes them, but waits for open transactions
-/// until its time is over.
+/// The writers of a Galera cluster use one member, and keep their connections. `--drain` closes
+/// them, but waits for open transactions until its time is over.
 pub fn drained(stage: &Stage) -> Result<()> {
     const PATIENCE: Duration = Duration::from_secs(4);
     let cluster = &stage.cluster;
@@ -321,10 +327,10 @@ pub fn drained(stage: &Stage) -> Result<()> {
         "spec": { "selector": selector, "ports": [{ "port": port }] },
     });
     cluster.apply(&[service])?;
-    let target = Target::Service("db-writer".to_owned());
+    let target = WriteTarget::Service("db-writer".to_owned());
     let is_led = || {
         cluster
-            .get("endpoints/db-writer")
+            .get_object("endpoints/db-writer")
             .map(|found| found["subsets"][0]["addresses"][0]["targetRef"]["name"].clone())
     };
     wait_until("the Service leads to db-0", SOON, || {
@@ -333,15 +339,16 @@ pub fn drained(stage: &Stage) -> Result<()> {
             Ok(())
         })
     })?;
-    let writers = Writers::steady(cluster, &target, 3, REST, &stage.folder.join("drained"))?;
+    let writers = Writers::start_steady(cluster, &target, 3, REST, &stage.folder.join("drained"))?;
     let old = cluster.pod(0)?;
-    let (mut short, mut long) = (cluster.connect_writer(&old)?, cluster.connect_writer(&old)?);
+    let mut short = cluster.connect_writer(&old)?;
+    let mut long = cluster.connect_writer(&old)?;
     for (server, id) in [(&mut short, 1), (&mut long, 2)] {
         server.query_drop(format!(
-            "CREATE TABLE IF NOT EXISTS {DATABASE}.held (id INT PRIMARY KEY)"
+            "CREATE TABLE IF NOT EXISTS {WRITER_DATABASE}.held (id INT PRIMARY KEY)"
         ))?;
         server.query_drop("START TRANSACTION")?;
-        server.query_drop(format!("INSERT INTO {DATABASE}.held VALUES ({id})"))?;
+        server.query_drop(format!("INSERT INTO {WRITER_DATABASE}.held VALUES ({id})"))?;
     }
     let commits = thread::spawn(move || {
         thread::sleep(PATIENCE / 2);
@@ -388,26 +395,31 @@ pub fn drained(stage: &Stage) -> Result<()> {
     })?;
     ensure!(on(0)? == "0", "{} are left on db-0", on(0)?);
     let written = writers.stop()?;
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     ensure!(
-        cluster.sql(1, &format!("SELECT GROUP_CONCAT(id) FROM {DATABASE}.held"))? == "1",
+        cluster.sql(
+            1,
+            &format!("SELECT GROUP_CONCAT(id) FROM {WRITER_DATABASE}.held")
+        )? == "1",
         "only the short one was committed"
     );
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: the writers of a Galera cluster are moved to another member".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "closed their connections; writers waited {:.2} s at most",
             written.longest_gap.as_secs_f32()
         ),
-        took: None,
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: None,
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// Every pod has a Service of its own, and an administrator's event writes every second: only the primary may run it.
+/// Every pod has a Service of its own, and an administrator's event writes every second: only the
+/// primary may run it.
 pub fn events_and_services(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
-    let (old, all) = (primary(stage)?, 0..3);
+    let old = primary(stage)?;
+    let all = 0..3;
     let pod = "statefulset.kubernetes.io/pod-name";
     let service = |ordinal: u32| {
         json!({
@@ -419,9 +431,9 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
     for ordinal in all.clone() {
         cluster.sql(ordinal, "SET GLOBAL event_scheduler = ON")?;
     }
-    cluster.sql(old, &format!("CREATE OR REPLACE TABLE {DATABASE}.ticks (id INT AUTO_INCREMENT PRIMARY KEY, by_server INT)"))?;
+    cluster.sql(old, &format!("CREATE OR REPLACE TABLE {WRITER_DATABASE}.ticks (id INT AUTO_INCREMENT PRIMARY KEY, by_server INT)"))?;
     let event = format!(
-        "CREATE OR REPLACE EVENT {DATABASE}.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO {DATABASE}.ticks VALUES (NULL, @@server_id)"
+        "CREATE OR REPLACE EVENT {WRITER_DATABASE}.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO {WRITER_DATABASE}.ticks VALUES (NULL, @@server_id)"
     );
     cluster.sql(old, &event)?;
     let to = (old + 1) % 3;
@@ -443,14 +455,14 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
         let last = cluster.sql(
             to,
             &format!(
-                "SELECT by_server = @@server_id FROM {DATABASE}.ticks ORDER BY id DESC LIMIT 1"
+                "SELECT by_server = @@server_id FROM {WRITER_DATABASE}.ticks ORDER BY id DESC LIMIT 1"
             ),
         )?;
         ensure!(last == "1", "the event does not run on db-{to}");
         let status = cluster.sql(
             back,
             &format!(
-                "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = '{DATABASE}'"
+                "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = '{WRITER_DATABASE}'"
             ),
         )?;
         ensure!(
@@ -460,22 +472,22 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
         led_by(stage, to)?;
     }
     for ordinal in all {
-        let found = cluster.get(&format!("service/db-{ordinal}-external"))?["spec"]["selector"]
-            [pod]
-            .clone();
+        let found =
+            cluster.get_object(&format!("service/db-{ordinal}-external"))?["spec"]["selector"][pod]
+                .clone();
         ensure!(
             found == format!("db-{ordinal}"),
             "db-{ordinal}-external leads to {found}"
         );
     }
-    cluster.sql(old, &format!("DROP EVENT {DATABASE}.tick"))?;
-    stage.record(Record {
+    cluster.sql(old, &format!("DROP EVENT {WRITER_DATABASE}.tick"))?;
+    stage.record(TrialRecord {
         fault: "none: the primary runs a scheduled event, and every pod has a Service of its own"
             .to_owned(),
-        did: "the event runs on the new primary only, and these Services stay as they are"
+        plugin_actions: "the event runs on the new primary only, and these Services stay as they are"
             .to_owned(),
-        took: None,
-        acknowledged: None,
+        duration: None,
+        acknowledged_rows: None,
     })
 }
 

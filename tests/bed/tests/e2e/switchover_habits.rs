@@ -1,14 +1,15 @@
-//! `switchover` and `failover` where replication and routing are set up in other ways. Each trial begins with db-0 as the primary.
+//! `switchover` and `failover` where replication and routing are set up in other ways. Each trial
+//! begins with db-0 as the primary.
 
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bed::testing::cluster::Cluster;
+use bed::testing::cluster::TestCluster;
 use bed::testing::oracle;
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::{CLIENT_SERVICE, DATABASE, Kind, Shape};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::shape::{CLIENT_SERVICE, ClusterKind, ClusterShape, WRITER_DATABASE};
+use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 use serde_json::json;
 
@@ -18,8 +19,8 @@ use crate::stage::{Expected, SOON, Stage};
 use crate::upgrade::{PATIENT, led_by};
 
 fn writers(stage: &Stage) -> Result<Writers> {
-    let service = Target::Service(CLIENT_SERVICE.to_owned());
-    Writers::steady(
+    let service = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    Writers::start_steady(
         &stage.cluster,
         &service,
         3,
@@ -28,7 +29,7 @@ fn writers(stage: &Stage) -> Result<Writers> {
     )
 }
 
-fn switchover(stage: &Stage, to: &str, exit: i32) -> Result<Ended> {
+fn switchover(stage: &Stage, to: &str, exit: i32) -> Result<ProcessOutput> {
     done(
         stage,
         &["switchover", "db", "--to", to, "--yes", PATIENT],
@@ -36,7 +37,7 @@ fn switchover(stage: &Stage, to: &str, exit: i32) -> Result<Ended> {
     )
 }
 
-fn refused(stage: &Stage, to: &str, reason: &str) -> Result<Ended> {
+fn refused(stage: &Stage, to: &str, reason: &str) -> Result<ProcessOutput> {
     let ended = switchover(stage, to, 5)?;
     ensure!(
         says(&ended, reason) && says(&ended, "Nothing was changed"),
@@ -64,7 +65,8 @@ pub fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
     wait_until("the endpoints are right", SOON, is_so).map(drop)
 }
 
-/// Services select a role or an ordinal, replication is semi-synchronous and has a named connection, and there are two GTID domains.
+/// Services select a role or an ordinal, replication is semi-synchronous and has a named
+/// connection, and there are two GTID domains.
 pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let service = |name: &str, key: &str, value: &str| {
@@ -94,7 +96,9 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
     cluster.sql(0, "SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
     cluster.sql(
         0,
-        &format!("SET gtid_domain_id = 7; CREATE TABLE {DATABASE}.other (id INT PRIMARY KEY)"),
+        &format!(
+            "SET gtid_domain_id = 7; CREATE TABLE {WRITER_DATABASE}.other (id INT PRIMARY KEY)"
+        ),
     )?;
     let writers = writers(stage)?;
     for (to, readers) in [
@@ -109,7 +113,7 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
         leads_to(stage, "db-read", &readers)?;
         cluster.sql(
             to,
-            &format!("SET gtid_domain_id = 7; INSERT INTO {DATABASE}.other VALUES ({to})"),
+            &format!("SET gtid_domain_id = 7; INSERT INTO {WRITER_DATABASE}.other VALUES ({to})"),
         )?;
         let state = "SELECT CONCAT_WS(' ', @@rpl_semi_sync_master_wait_point, @@rpl_semi_sync_master_timeout, VARIABLE_VALUE) FROM \
                      information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'RPL_SEMI_SYNC_MASTER_STATUS'";
@@ -119,17 +123,18 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
             "semi-sync on {pod}: {state}"
         );
     }
-    let paused = stage.faults.pause(&cluster.pod(2)?, "mariadbd")?;
+    let paused = stage.faults.pause_process(&cluster.pod(2)?, "mariadbd")?;
     let ended = done(stage, &["failover", "db", "--yes"], 0)?;
     drop(paused);
     let new = crate::switchover::primary(stage)?;
     leads_to(stage, CLIENT_SERVICE, &[&format!("db-{new}")])?;
-    // With semi-sync no acknowledged row is lost, but the old primary may have one that was not acknowledged.
+    // With semi-sync no acknowledged row is lost, but the old primary may have one that was not
+    // acknowledged.
     let written = writers.stop()?;
     if says(&ended, "db-2 has transactions") {
         crate::replica::without_its_own(stage, 2)?;
     }
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.said(
         "Services select a role; semi-sync, two domains, a named connection",
         "moved labels, selectors and semi-sync",
@@ -138,7 +143,8 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
 
 /// db-2 replicates by file and position, then with a delay, then from a second source as well.
 pub fn other_replicas(stage: &Stage) -> Result<()> {
-    let (cluster, writers) = (&stage.cluster, writers(stage)?);
+    let cluster = &stage.cluster;
+    let writers = writers(stage)?;
     let change = |options: &str| {
         cluster.sql(
             2,
@@ -171,25 +177,25 @@ pub fn other_replicas(stage: &Stage) -> Result<()> {
     change("MASTER_DELAY = 0")?;
     cluster.wait_healthy(SOON)?;
 
-    let other = Cluster::create(
+    let other = TestCluster::create(
         &cluster.bed,
-        Shape::new(Kind::Single, cluster.shape.version),
+        ClusterShape::new(ClusterKind::Single, cluster.shape.version),
     )?;
     let result = second_source(stage, &other);
     other.delete()?;
     result?;
     let written = writers.stop()?;
     led_by(stage, 0)?;
-    oracle::check(cluster, &written.acknowledged)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.said(
         "a replica uses file and position, is delayed, or has two sources",
         "it was not promoted, and followed the new primary",
     )
 }
 
-fn second_source(stage: &Stage, other: &Cluster) -> Result<()> {
+fn second_source(stage: &Stage, other: &TestCluster) -> Result<()> {
     let cluster = &stage.cluster;
-    other.settle(2 * SOON)?;
+    other.finish_startup(2 * SOON)?;
     other.sql(0, "GRANT REPLICATION SLAVE ON *.* TO erp IDENTIFIED BY 'erp'; RESET MASTER; SET GLOBAL gtid_domain_id = 9")?;
     other.sql(0, "CREATE DATABASE erp")?;
     let source = format!(
@@ -209,16 +215,20 @@ fn second_source(stage: &Stage, other: &Cluster) -> Result<()> {
         .map(drop)
 }
 
-/// The scorecard names an open transaction and a backup; a locked table and a long statement are refused.
+/// The scorecard names an open transaction and a backup; a locked table and a long statement are
+/// refused.
 pub fn busy_primary(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let connect = || cluster.connect(&cluster.pod(0)?);
-    let (mut client, mut backup) = (connect()?, connect()?);
-    client.query_drop(format!("CREATE OR REPLACE TABLE {DATABASE}.busy (id INT)"))?;
-    client.query_drop(format!("LOCK TABLES {DATABASE}.busy WRITE"))?;
+    let mut client = connect()?;
+    let mut backup = connect()?;
+    client.query_drop(format!(
+        "CREATE OR REPLACE TABLE {WRITER_DATABASE}.busy (id INT)"
+    ))?;
+    client.query_drop(format!("LOCK TABLES {WRITER_DATABASE}.busy WRITE"))?;
     refused(stage, "db-1", "LOCK TABLES")?;
     client.query_drop(format!(
-        "UNLOCK TABLES; BEGIN; INSERT INTO {DATABASE}.busy VALUES (1)"
+        "UNLOCK TABLES; BEGIN; INSERT INTO {WRITER_DATABASE}.busy VALUES (1)"
     ))?;
     backup.query_drop("BACKUP STAGE START")?;
     thread::sleep(Duration::from_secs(3));
@@ -234,7 +244,12 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
     }
     drop((client, backup));
     thread::scope(|scope| {
-        scope.spawn(|| cluster.sql(0, &format!("INSERT INTO {DATABASE}.busy SELECT SLEEP(15)")));
+        scope.spawn(|| {
+            cluster.sql(
+                0,
+                &format!("INSERT INTO {WRITER_DATABASE}.busy SELECT SLEEP(15)"),
+            )
+        });
         thread::sleep(Duration::from_secs(5));
         refused(stage, "db-1", "`INSERT INTO …` has been running")
     })?;
@@ -244,10 +259,11 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Without `gtid_strict_mode`, a rebuilt replica becomes the primary. Its binary log knows nothing of the first primary, whose transactions
-/// are not errant for that; a write on a replica is.
+/// Without `gtid_strict_mode`, a rebuilt replica becomes the primary. Its binary log knows nothing
+/// of the first primary, whose transactions are not errant for that; a write on a replica is.
 pub fn rebuilt_primary(stage: &Stage) -> Result<()> {
-    let (cluster, writers) = (&stage.cluster, writers(stage)?);
+    let cluster = &stage.cluster;
+    let writers = writers(stage)?;
     switchover(stage, "db-1", 0)?;
     done(stage, &["rebuild", "db-2", "--yes", PATIENT], 0)?;
     (0..3).try_for_each(|ordinal| {
@@ -292,7 +308,7 @@ pub fn rebuilt_primary(stage: &Stage) -> Result<()> {
         1,
     )?;
     ensure!(part.stderr.contains("has the last 1"), "{}", told(&part));
-    oracle::check(cluster, &writers.stop()?.acknowledged)?;
+    oracle::check_final_state(cluster, &writers.stop()?.acknowledged)?;
     stage.said(
         "a rebuilt replica becomes the primary",
         "reported only real errant transactions",

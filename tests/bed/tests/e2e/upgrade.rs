@@ -1,15 +1,16 @@
-//! `upgrade` and `restart` while writers write: by partition, to the next series, back again, and with an image that does not work.
+//! `upgrade` and `restart` while writers write: by partition, to the next series, back again, and
+//! with an image that does not work.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::images::{self, Pair, Server};
-use bed::testing::audit::AuditLog;
+use bed::images::{self, ServerImage, UpgradePair};
+use bed::testing::audit::AuditLogCursor;
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::{CLIENT_SERVICE, Kind, Source, Version};
-use bed::testing::writers::{Target, Writers, Written};
+use bed::testing::shape::{CLIENT_SERVICE, ClusterKind, ManifestSource, MariadbSeries};
+use bed::testing::writers::{WriteReport, WriteTarget, Writers};
 use serde_json::Value;
 
 use crate::operations::{done, kill_when, says, set, timed, told};
@@ -22,13 +23,16 @@ const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 pub const PATIENT: &str = "--pod-timeout=15s";
 
 /// Runs `work` while writers write.
-pub fn under_load(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Written> {
+pub fn under_load(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<WriteReport> {
     let target = match stage.cluster.shape.kind {
-        // Clients that write to the new primary while the operator still connects the replicas to it lose rows (25.10.4, seen): the
-        // operator sets the replicas to the current position of the primary, not to the one at which it was promoted.
-        Kind::Replication if is_operated(stage) => Target::Service("db-primary".to_owned()),
-        Kind::Replication => Target::Pod(0),
-        _ => Target::Any,
+        // Clients that write to the new primary while the operator still connects the replicas to
+        // it lose rows (25.10.4, seen): the operator sets the replicas to the current position of
+        // the primary, not to the one at which it was promoted.
+        ClusterKind::Replication if is_operated(stage) => {
+            WriteTarget::Service("db-primary".to_owned())
+        }
+        ClusterKind::Replication => WriteTarget::Pod(0),
+        _ => WriteTarget::Any,
     };
     written_to(stage, &target, Duration::ZERO, work)
 }
@@ -36,11 +40,11 @@ pub fn under_load(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Wr
 /// As [`under_load`], with another target, and a pause after each row.
 pub fn written_to(
     stage: &Stage,
-    target: &Target,
+    target: &WriteTarget,
     rest: Duration,
     work: impl FnOnce() -> Result<()>,
-) -> Result<Written> {
-    let writers = Writers::resting(
+) -> Result<WriteReport> {
+    let writers = Writers::start_with_delay(
         &stage.cluster,
         target,
         3,
@@ -52,26 +56,26 @@ pub fn written_to(
     std::thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
     ensure!(
-        written.acknowledged.rows() > 100,
+        written.acknowledged.row_count() > 100,
         "hardly a row was written: {written:?}"
     );
     Ok(written)
 }
 
 fn is_operated(stage: &Stage) -> bool {
-    stage.cluster.shape.source == Source::Operator
+    stage.cluster.shape.source == ManifestSource::Operator
 }
 
 /// Each of the three runs this image, according to its pod and its server.
-pub fn are(stage: &Stage, expected: [&Server; 3]) -> Result<()> {
+pub fn are(stage: &Stage, expected: [&ServerImage; 3]) -> Result<()> {
     (0..)
         .zip(expected)
         .try_for_each(|(ordinal, server)| is(stage, ordinal, server))
 }
 
 /// As [`are`], for one pod.
-pub fn is(stage: &Stage, ordinal: u32, server: &Server) -> Result<()> {
-    let pod = stage.cluster.get(&format!("pod/db-{ordinal}"))?;
+pub fn is(stage: &Stage, ordinal: u32, server: &ServerImage) -> Result<()> {
+    let pod = stage.cluster.get_object(&format!("pod/db-{ordinal}"))?;
     let own = stage.cluster.shape.layout().container;
     let container = pod["spec"]["containers"]
         .as_array()
@@ -90,10 +94,11 @@ pub fn is(stage: &Stage, ordinal: u32, server: &Server) -> Result<()> {
     Ok(())
 }
 
-/// The cluster is healthy, every row is there, no operation is unfinished, and the set has this partition.
-pub fn whole(stage: &Stage, written: &Written, partition: u64) -> Result<()> {
+/// The cluster is healthy, every row is there, no operation is unfinished, and the set has this
+/// partition.
+pub fn whole(stage: &Stage, written: &WriteReport, partition: u64) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     let set = set(stage)?;
     let now = &set["spec"]["updateStrategy"]["rollingUpdate"]["partition"];
     ensure!(now.as_u64().unwrap_or(0) == partition, "partition {now}");
@@ -129,9 +134,10 @@ fn upgrade<'a>(image: &'a str, partition: &'a str) -> Vec<&'a str> {
     ]
 }
 
-/// By partition 2, 1 and 0, and back to the old image: no row is lost, and each upgrade stops at its partition.
+/// By partition 2, 1 and 0, and back to the old image: no row is lost, and each upgrade stops at
+/// its partition.
 pub fn by_partition(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     are(stage, [newest; 3])?;
     let mut took = 0.0;
     let written = under_load(stage, || {
@@ -167,17 +173,18 @@ pub fn by_partition(stage: &Stage) -> Result<()> {
     are(stage, [newest; 3])?;
     whole(stage, &back, 0)?;
     tell(&back);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: an upgrade by partition 2, 1, 0, and back, while writers write".to_owned(),
-        did: format!("replaced one pod after the other, each gated by the servers; longest gap between writes {}", gap(&written)),
-        took: Some(Duration::from_secs_f32(took)),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: format!("replaced one pod after the other, each gated by the servers; longest gap between writes {}", gap(&written)),
+        duration: Some(Duration::from_secs_f32(took)),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// The primary is not the pod that is replaced last: a switchover comes before the first replacement, and clients follow.
+/// The primary is not the pod that is replaced last: a switchover comes before the first
+/// replacement, and clients follow.
 pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     done(
         stage,
         &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
@@ -204,13 +211,12 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
         told(&planned)
     );
     led_by(stage, 1)?;
-    let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
+    let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let mut took = 0.0;
-    // No client can write until the replicas have applied all earlier writes: they must not be far behind.
-    let (clients, rest) = (
-        Target::Service(CLIENT_SERVICE.to_owned()),
-        Duration::from_millis(4),
-    );
+    // No client can write until the replicas have applied all earlier writes: they must not be far
+    // behind.
+    let clients = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let rest = Duration::from_millis(4);
     let written = written_to(stage, &clients, rest, || {
         let (seconds, ended) =
             timed(|| by_the_page(stage, &["upgrade", "db", "--image", &newest.image, "--yes"]))?;
@@ -220,7 +226,7 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
             stage
                 .cluster
                 .kubectl(&["get", "configmap", "kubectl-mariadb.db", "-o", "json"])?;
-        let seen = [ended.stdout, ended.stderr, journal, audit.since()?];
+        let seen = [ended.stdout, ended.stderr, journal, audit.read_new_lines()?];
         let secrets = stage.cluster.secrets.all();
         ensure!(
             !seen
@@ -236,20 +242,21 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
     // The old primary has no transactions of its own either.
     stage.status(&Expected::default())?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: an upgrade while the primary is db-1, while writers write".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "handed the role and the clients of db-1 over to db-0, then replaced one pod after the other; longest gap between writes {}",
             gap(&written)
         ),
-        took: Some(Duration::from_secs_f32(took)),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(Duration::from_secs_f32(took)),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// The plugin is killed during the switchover, while no client can write: the upgrade is aborted, and then resumed.
+/// The plugin is killed during the switchover, while no client can write: the upgrade is aborted,
+/// and then resumed.
 pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     done(
         stage,
         &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
@@ -265,10 +272,8 @@ pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
     };
     let began = Instant::now();
     let mut went_back = false;
-    let (clients, rest) = (
-        Target::Service(CLIENT_SERVICE.to_owned()),
-        Duration::from_millis(4),
-    );
+    let clients = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let rest = Duration::from_millis(4);
     let written = written_to(stage, &clients, rest, || {
         kill_when(stage, &upgrade, is_closed)?;
         done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
@@ -295,15 +300,16 @@ pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
     } else {
         "too late: the role stayed with db-0"
     };
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the plugin is killed while it hands the primary over from db-1 to db-0, and nobody can write".to_owned(),
-        did: format!("{taken_back}; longest gap between writes {}", gap(&written)),
-        took: Some(began.elapsed()),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: format!("{taken_back}; longest gap between writes {}", gap(&written)),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// Makes db-1 the primary in place of db-0, as an administrator does by hand while no client writes.
+/// Makes db-1 the primary in place of db-0, as an administrator does by hand while no client
+/// writes.
 fn lead_from_db_1(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.sql(0, "SET GLOBAL read_only=1")?;
@@ -336,12 +342,13 @@ fn lead_from_db_1(stage: &Stage) -> Result<()> {
         "-p",
         &selector,
     ])?;
-    cluster.open(1)?;
+    cluster.make_writable(1)?;
     cluster.wait_healthy(SOON)?;
     led_by(stage, 1)
 }
 
-/// Only one server accepts writes, the others replicate from it, and the Service of the clients selects it.
+/// Only one server accepts writes, the others replicate from it, and the Service of the clients
+/// selects it.
 pub fn led_by(stage: &Stage, primary: u32) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.wait_healthy(SOON)?;
@@ -351,7 +358,7 @@ pub fn led_by(stage: &Stage, primary: u32) -> Result<()> {
             is_open == (ordinal == primary),
             "db-{ordinal} accepts writes: {is_open}"
         );
-        let source = cluster.source_of(ordinal)?;
+        let source = cluster.replication_source(ordinal)?;
         let pod = source.as_ref().and_then(|host| host.split('.').next());
         let expected = (ordinal != primary).then(|| format!("db-{primary}"));
         ensure!(
@@ -359,8 +366,9 @@ pub fn led_by(stage: &Stage, primary: u32) -> Result<()> {
             "db-{ordinal} copies from {source:?} instead of {expected:?}"
         );
     }
-    let selected =
-        cluster.get(&format!("service/{CLIENT_SERVICE}"))?["spec"]["selector"][POD_LABEL].clone();
+    let selected = cluster.get_object(&format!("service/{CLIENT_SERVICE}"))?["spec"]["selector"]
+        [POD_LABEL]
+        .clone();
     ensure!(
         selected == format!("db-{primary}"),
         "the Service selects {selected}"
@@ -368,12 +376,13 @@ pub fn led_by(stage: &Stage, primary: u32) -> Result<()> {
     Ok(())
 }
 
-fn gap(written: &Written) -> String {
+fn gap(written: &WriteReport) -> String {
     format!("{:.1} s", written.longest_gap.as_secs_f32())
 }
 
-pub fn tell(written: &Written) {
-    let (rows, errors) = (written.acknowledged.rows(), written.errors);
+pub fn tell(written: &WriteReport) {
+    let rows = written.acknowledged.row_count();
+    let errors = written.error_count;
     eprintln!(
         "         {rows} rows acknowledged, {errors} errors, longest gap {}",
         gap(written)
@@ -382,7 +391,7 @@ pub fn tell(written: &Written) {
 
 /// The update strategy of the operator is restored in the end.
 pub fn strategies(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let began = Instant::now();
     let written = under_load(stage, || {
         for (strategy, server) in [("RollingUpdate", other), ("OnDelete", newest)] {
@@ -410,29 +419,31 @@ pub fn strategies(stage: &Stage) -> Result<()> {
             })?;
             eprintln!("         {strategy}: {seconds:.1} s");
             are(stage, [server; 3])?;
-            let told = stage.cluster.get("mariadb/db")?["spec"]["updateStrategy"]["type"].clone();
+            let told =
+                stage.cluster.get_object("mariadb/db")?["spec"]["updateStrategy"]["type"].clone();
             ensure!(told == strategy, "the operator's strategy is {told}");
         }
         Ok(())
     })?;
     whole(stage, &written, 0)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: upgrades while the operator's own update strategy is RollingUpdate, and OnDelete".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "steered by the MariaDB object alone, and gave its strategy back; longest gap between writes {}",
             gap(&written)
         ),
-        took: Some(began.elapsed()),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// To the next long-term series, as the user requires: the tables of every server are converted, which cannot be undone.
+/// To the next long-term series, as the user requires: the tables of every server are converted,
+/// which cannot be undone.
 pub fn next_series(stage: &Stage) -> Result<()> {
-    let Pair { newest, .. } = &stage.images;
-    let next = &images::pair(&Version::V11_8.to_string())?.newest;
-    let is_galera = stage.cluster.shape.kind == Kind::Galera;
+    let UpgradePair { newest, .. } = &stage.images;
+    let next = &images::upgrade_versions(&MariadbSeries::V11_8.to_string())?.newest;
+    let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
     if is_galera {
         let refused = done(stage, &upgrade(&next.image, "2"), 5)?;
         ensure!(
@@ -496,21 +507,22 @@ pub fn next_series(stage: &Stage) -> Result<()> {
     }
     whole(stage, &written, 0)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: an upgrade from 10.11 to 11.8 by partition 2, 1, 0, while writers write".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "{}warned of tables changed meanwhile; converted the tables of each server; refused the way back; longest gap between writes {}",
             if is_galera { "refused without --allow-lts-skip; " } else { "" },
             gap(&written)
         ),
-        took: Some(Duration::from_secs_f32(took)),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(Duration::from_secs_f32(took)),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// An image that cannot be pulled, or has no server, changes nothing; if a server does not start, no further pod is replaced.
+/// An image that cannot be pulled, or has no server, changes nothing; if a server does not start,
+/// no further pod is replaced.
 pub fn does_not_come_up(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     for image in ["bed.local/mariadb:nope", "bed.local/coredns:1"] {
         let ended = done(
             stage,
@@ -523,7 +535,7 @@ pub fn does_not_come_up(stage: &Stage) -> Result<()> {
             told(&ended)
         );
     }
-    let config = stage.cluster.get("configmap/db")?["data"]["db.cnf"]
+    let config = stage.cluster.get_object("configmap/db")?["data"]["db.cnf"]
         .as_str()
         .unwrap_or_default()
         .to_owned();
@@ -553,18 +565,18 @@ pub fn does_not_come_up(stage: &Stage) -> Result<()> {
     are(stage, [newest; 3])?;
     whole(stage, &written, 0)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "an image that is no server; a server that does not start with its configuration, under an upgrade".to_owned(),
-        did: "changed nothing for the first; stopped at the first pod with the partition closed, and `operation abort` brought the old image back"
+        plugin_actions: "changed nothing for the first; stopped at the first pod with the partition closed, and `operation abort` brought the old image back"
             .to_owned(),
-        took: None,
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: None,
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// The plugin is killed during two upgrades: one is resumed, one is aborted.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     let began = Instant::now();
     let written = under_load(stage, || {
         let args = ["upgrade", "db", "--image", &other.image, "--yes", PATIENT];
@@ -581,12 +593,12 @@ pub fn killed(stage: &Stage) -> Result<()> {
     })?;
     whole(stage, &written, 0)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the plugin is killed in the middle of two upgrades".to_owned(),
-        did: "`operation resume` finished the one, `operation abort` took the other back"
-            .to_owned(),
-        took: Some(began.elapsed()),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions:
+            "`operation resume` finished the one, `operation abort` took the other back".to_owned(),
+        duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -627,20 +639,20 @@ pub fn restart(stage: &Stage) -> Result<()> {
     );
     whole(stage, &written, 0)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "none: `restart` of every pod, while writers write".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "evicted one after the other, each gated by the servers; longest gap between writes {}",
             gap(&written)
         ),
-        took: Some(Duration::from_secs_f32(took)),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(Duration::from_secs_f32(took)),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// For comparison: `kubectl set image`, where Kubernetes waits only for Ready.
 pub fn plain_way(stage: &Stage) -> Result<()> {
-    let Pair { other, .. } = &stage.images;
+    let UpgradePair { other, .. } = &stage.images;
     let mut took = Duration::ZERO;
     let written = under_load(stage, || {
         let container = stage.cluster.shape.layout().container;
@@ -658,7 +670,7 @@ pub fn plain_way(stage: &Stage) -> Result<()> {
         Ok(())
     })?;
     let mut gap = format!("longest gap between writes {}", gap(&written));
-    if stage.cluster.shape.kind == Kind::Replication
+    if stage.cluster.shape.kind == ClusterKind::Replication
         && stage.cluster.sql(0, "SELECT @@read_only")?.trim() == "1"
     {
         // This gap has no end, so `longest_gap` does not include it.
@@ -667,12 +679,12 @@ pub fn plain_way(stage: &Stage) -> Result<()> {
         stage.cluster.sql(0, "SET GLOBAL read_only=0")?;
     }
     stage.cluster.wait_healthy(SOON)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     tell(&written);
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "`kubectl set image` while writers write: the plain way, for comparison".to_owned(),
-        did: format!("nothing: {} failed statements, {gap}", written.errors),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: format!("nothing: {} failed statements, {gap}", written.error_count),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

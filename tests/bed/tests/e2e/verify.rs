@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use bed::testing::reliability::Record;
-use bed::testing::shape::{DATABASE, Kind, Source};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
+use bed::testing::writers::{WriteTarget, Writers};
 
 use crate::operations::{done, says, told};
 use crate::stage::{Expected, SOON, Stage};
@@ -13,11 +13,11 @@ use crate::stage::{Expected, SOON, Stage};
 /// Rows of one server are changed without replication.
 pub fn differences(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
-    let is_replication = cluster.shape.kind == Kind::Replication;
+    let is_replication = cluster.shape.kind == ClusterKind::Replication;
     let target = match cluster.shape.source {
-        Source::Operator if is_replication => Target::Service("db-primary".to_owned()),
-        _ if is_replication => Target::Writable,
-        _ => Target::Any,
+        ManifestSource::Operator if is_replication => WriteTarget::Service("db-primary".to_owned()),
+        _ if is_replication => WriteTarget::Writable,
+        _ => WriteTarget::Any,
     };
     let primary = if is_replication {
         crate::switchover::primary(stage)?
@@ -27,9 +27,9 @@ pub fn differences(stage: &Stage) -> Result<()> {
     let other = (primary + 1) % 3;
     cluster.sql(
         primary,
-        &format!("CREATE TABLE {DATABASE}.still (id INT PRIMARY KEY, v VARCHAR(9)) SELECT seq AS id, 'same' AS v FROM {DATABASE}.seq_1_to_30000"),
+        &format!("CREATE TABLE {WRITER_DATABASE}.still (id INT PRIMARY KEY, v VARCHAR(9)) SELECT seq AS id, 'same' AS v FROM {WRITER_DATABASE}.seq_1_to_30000"),
     )?;
-    let writers = Writers::steady(
+    let writers = Writers::start_steady(
         cluster,
         &target,
         3,
@@ -45,34 +45,35 @@ pub fn differences(stage: &Stage) -> Result<()> {
     );
 
     // Without the binary log, and without replication to other members.
-    let alone = if cluster.shape.kind == Kind::Galera {
+    let alone = if cluster.shape.kind == ClusterKind::Galera {
         "SET SESSION wsrep_on = OFF"
     } else {
         "SET SESSION sql_log_bin = OFF"
     };
     let change = format!(
-        "{alone}; UPDATE {DATABASE}.still SET v = 'other' WHERE id = 7; DELETE FROM {DATABASE}.still WHERE id = 29999"
+        "{alone}; UPDATE {WRITER_DATABASE}.still SET v = 'other' WHERE id = 7; DELETE FROM {WRITER_DATABASE}.still WHERE id = 29999"
     );
     cluster.sql(other, &change)?;
     let began = Instant::now();
     let found = done(stage, &["verify-data", "db"], 3)?;
     let took = began.elapsed();
     let written = writers.stop()?;
-    let words = format!("{DATABASE}.still on db-{other}: id=7 (other values); id=29999 (missing)");
+    let words =
+        format!("{WRITER_DATABASE}.still on db-{other}: id=7 (other values); id=29999 (missing)");
     ensure!(
         says(&found, &words) && found.stdout.matches(" on db-").count() == 1,
         "{}",
         told(&found)
     );
 
-    cluster.sql(primary, &format!("DROP TABLE {DATABASE}.still"))?;
+    cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.still"))?;
     cluster.wait_healthy(SOON)?;
     stage.status(&Expected::default())?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "rows of one server are changed behind the back of the others, while writers write"
             .to_owned(),
-        did: "`verify-data` named exactly those rows".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "`verify-data` named exactly those rows".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::run::{Ended, output, wait_until};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::run::{ProcessOutput, checked_stdout, wait_until};
+use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable;
 use serde_json::Value;
 
@@ -15,13 +15,14 @@ use crate::grastate::{nothing_left, on_volume};
 use crate::rebuild::kill_when;
 use crate::stage::{SOON, Stage};
 
-/// Two checks, helper pods one after the other, and a heartbeat that must stand still: on a busy machine.
+/// Two checks, helper pods one after the other, and a heartbeat that must stand still: on a busy
+/// machine.
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// A state UUID of another cluster.
 const FOREIGN: &str = "650ade90-e4f7-11f1-9ccc-d3c02d18f50e";
 
-fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
+fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
     ensure!(
@@ -34,7 +35,7 @@ fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
     Ok(ended)
 }
 
-fn refused(stage: &Stage, args: &[&str], code: &str) -> Result<Ended> {
+fn refused(stage: &Stage, args: &[&str], code: &str) -> Result<ProcessOutput> {
     let before = claims(stage)?;
     let ended = plugin(stage, args, 5)?;
     ensure!(ended.stdout.contains(code), "no {code}: {}", ended.stdout);
@@ -94,11 +95,11 @@ fn scale_in(stage: &Stage) -> Result<()> {
 
 fn two_are_well(stage: &Stage) -> Result<()> {
     stage.wait_wsrep("both are Synced alone", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2 && wsrep.ready
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2 && wsrep.is_ready
     })?;
     wait_until("both are Ready", SOON, || {
         ensure!(
-            stage.cluster.pods()?.iter().all(|pod| pod.ready),
+            stage.cluster.pods()?.iter().all(|pod| pod.is_ready),
             "one is not"
         );
         Ok(())
@@ -108,7 +109,8 @@ fn two_are_well(stage: &Stage) -> Result<()> {
 
 const PRUNE: &[&str] = &["pvc", "prune", "db", "-y"];
 
-/// A scale-in leaves a volume: it is listed, refused in every state in which it may be the best copy, and only it is deleted.
+/// A scale-in leaves a volume: it is listed, refused in every state in which it may be the best
+/// copy, and only it is deleted.
 pub fn pruned(stage: &Stage) -> Result<()> {
     let all = stage.plugin.run_within(
         &["pvc", "list", "-A", "-o", "json", "--pod-timeout=15s"],
@@ -125,7 +127,7 @@ pub fn pruned(stage: &Stage) -> Result<()> {
         .count();
     ensure!(mine == 3, "{mine} volumes of this namespace: {all:#}");
     let before = claims(stage)?;
-    let claim = format!("{}-db-2", stage.cluster.shape.layout().claim);
+    let claim = format!("{}-db-2", stage.cluster.shape.layout().claim_name);
     ensure!(
         verdict(stage, 2, &[])?["verdict"] == "inUse",
         "it is in use"
@@ -146,7 +148,9 @@ pub fn pruned(stage: &Stage) -> Result<()> {
     );
     nothing_left(stage)?;
     // A member that does not respond.
-    let paused = stage.faults.pause(&stage.cluster.pod(1)?, "mariadbd")?;
+    let paused = stage
+        .faults
+        .pause_process(&stage.cluster.pod(1)?, "mariadbd")?;
     refused(stage, PRUNE, "MDB756")?;
     paused.heal()?;
     two_are_well(stage)?;
@@ -211,11 +215,12 @@ fn write_state(stage: &Stage, uuid: &str, seqno: &str) -> Result<()> {
         .map(drop)
 }
 
-/// The plugin was killed while it stopped the cluster: no volume counts as left over until that operation is finished or reverted.
+/// The plugin was killed while it stopped the cluster: no volume counts as left over until that
+/// operation is finished or reverted.
 pub fn unfinished(stage: &Stage) -> Result<()> {
     scale_in(stage)?;
     kill_when(stage, &["stop", "db", "-y"], "it has begun", || {
-        let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
+        let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
         ensure!(journal["data"]["current"].is_string(), "not yet");
         Ok(())
     })?;
@@ -239,9 +244,9 @@ pub fn unfinished(stage: &Stage) -> Result<()> {
 }
 
 /// Kills the plugin when its journal contains `state`, and resumes the operation.
-fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<Ended> {
+fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<ProcessOutput> {
     kill_when(stage, args, state, || {
-        let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
+        let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
         ensure!(
             journal["data"]["current"]
                 .as_str()
@@ -257,7 +262,7 @@ fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<Ended
 pub fn resumed(stage: &Stage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         2,
         &stage.folder.join("acknowledged"),
     )?;
@@ -287,7 +292,7 @@ pub fn resumed(stage: &Stage) -> Result<()> {
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     stage.cluster.wait_healthy(SOON * 3)?;
-    oracle::check(&stage.cluster, &writers.stop()?.acknowledged)
+    oracle::check_final_state(&stage.cluster, &writers.stop()?.acknowledged)
 }
 
 /// The StorageClass of these volumes does not allow expansion.
@@ -380,16 +385,16 @@ fn replace_stateful_set_as_printed(stage: &Stage, printed: &str) -> Result<()> {
     shell
         .args(["-ec", &script.join("\n")])
         .current_dir(&stage.folder);
-    output(shell, "", SOON)?;
+    checked_stdout(shell, "", SOON)?;
 
-    let set = stage.cluster.get("statefulset/db")?;
+    let set = stage.cluster.get_object("statefulset/db")?;
     let requests = &set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"];
     ensure!(
         requests["storage"] == "1Gi",
         "the claim template requests {requests}"
     );
     wait_until("the new StatefulSet has adopted its pods", SOON, || {
-        let status = &stage.cluster.get("statefulset/db")?["status"];
+        let status = &stage.cluster.get_object("statefulset/db")?["status"];
         ensure!(status["readyReplicas"] == 3, "{status}");
         Ok(())
     })?;

@@ -1,4 +1,5 @@
-//! `status --watch`, `wait` and `can-stop` on real servers: events are shown, and an allowed stop does no harm.
+//! `status --watch`, `wait` and `can-stop` on real servers: events are shown, and an allowed stop
+//! does no harm.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
@@ -9,8 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use bed::process::Process;
 use bed::testing::oracle;
-use bed::testing::run::{Ended, run};
-use bed::testing::writers::{Target, Writers};
+use bed::testing::run::{ProcessOutput, run_with_timeout};
+use bed::testing::writers::{WriteTarget, Writers};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -62,7 +63,8 @@ impl Following {
 
     /// The next document for which `is` holds.
     fn until(&self, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
-        let (began, mut last) = (Instant::now(), Value::Null);
+        let began = Instant::now();
+        let mut last = Value::Null;
         // A server that was killed often waits for its next start.
         while began.elapsed() < SOON * 3 {
             match self.documents.recv_timeout(Duration::from_secs(1)) {
@@ -76,7 +78,7 @@ impl Following {
 
     /// Ctrl-C; gives the exit code.
     fn interrupt(mut self) -> Result<Option<i32>> {
-        Process::of(self.child.id())
+        Process::from_pid(self.child.id())
             .context("it has ended")?
             .signal(Signal::INT)?;
         Ok(self.child.wait()?.code())
@@ -87,14 +89,14 @@ fn is_healthy(document: &Value) -> bool {
     document["state"] == "healthy" && document["lost"].is_null()
 }
 
-fn ask(stage: &Stage, args: &[&str]) -> Result<Ended> {
+fn ask(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
     let command = stage
         .plugin
         .command(&[args, &["-n", &stage.cluster.namespace, "--pod-timeout=10s"]].concat());
-    run(command, "", Duration::from_secs(150))
+    run_with_timeout(command, "", Duration::from_secs(150))
 }
 
-fn ends(stage: &Stage, args: &[&str], code: i32) -> Result<Ended> {
+fn ends(stage: &Stage, args: &[&str], code: i32) -> Result<ProcessOutput> {
     let ended = ask(stage, args)?;
     ensure!(
         ended.code == Some(code),
@@ -146,7 +148,8 @@ pub fn api_server_restart(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// A pod that `can-stop` allows is stopped while clients write. Meanwhile `can-stop` allows no other one, and `wait` notices its return.
+/// A pod that `can-stop` allows is stopped while clients write. Meanwhile `can-stop` allows no
+/// other one, and `wait` notices its return.
 pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
     ends(
         stage,
@@ -161,7 +164,7 @@ pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
     )?;
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Pod(0),
+        &WriteTarget::Pod(0),
         1,
         &stage.folder.join("acknowledged"),
     )?;
@@ -193,11 +196,11 @@ pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
     ends(stage, &["wait", "db", "--for=synced", "--timeout=2m"], 0)?;
     let written = writers.stop()?;
     ensure!(
-        written.errors == 0,
+        written.error_count == 0,
         "clients of db-0 saw errors: {written:?}"
     );
     stage.cluster.wait_healthy(SOON)?;
-    oracle::check(&stage.cluster, &written.acknowledged)
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)
 }
 
 /// The primary may not stop, a replica may; two servers of one node may not stop at once.

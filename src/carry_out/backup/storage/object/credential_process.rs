@@ -1,4 +1,4 @@
-//! AWS credentials that a program prints. It is run again before they expire.
+//! AWS credentials from an external program, which is run again before they expire.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,22 +13,23 @@ use serde::Deserialize;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-use super::Environment;
+use super::ObjectStoreEnvironment;
 
-/// Credentials are renewed this long before their end, so that they outlast a request.
+/// Credentials are renewed this long before they expire, so that they outlast a request.
 const RENEWAL_MARGIN: SignedDuration = SignedDuration::from_mins(5);
 
-/// No variant contains the output or the arguments of the program: they may be secret.
+/// A failure of the program that prints AWS credentials. No variant contains its output or
+/// arguments, because they may be secret.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CredentialProcessError {
     #[error("the program for the AWS credentials, {0}, cannot be started: {1}")]
-    Start(String, std::io::ErrorKind),
+    CannotStart(String, std::io::ErrorKind),
     #[error("the program for the AWS credentials has failed ({0})")]
     Failed(ExitStatus),
     #[error(
         "the program for the AWS credentials has not printed AccessKeyId and SecretAccessKey in JSON"
     )]
-    Output,
+    InvalidOutput,
 }
 
 #[derive(Deserialize)]
@@ -44,14 +45,14 @@ pub(super) struct CredentialProcess {
     /// The program and its arguments.
     command: Vec<String>,
     variables: BTreeMap<String, String>,
-    /// With the time of their expiry.
+    /// The last credentials, with their expiry time.
     cached: Mutex<Option<(Arc<AwsCredential>, Option<Timestamp>)>>,
 }
 
 impl CredentialProcess {
-    pub(super) fn new(command: Vec<String>, environment: &Environment) -> Self {
+    pub(super) fn new(command: Vec<String>, environment: &ObjectStoreEnvironment) -> Self {
         let mut variables = environment.variables.clone();
-        if !environment.allows_metadata() {
+        if !environment.allows_cloud_metadata() {
             variables.insert("AWS_EC2_METADATA_DISABLED".to_owned(), "true".to_owned());
         }
         Self {
@@ -63,7 +64,7 @@ impl CredentialProcess {
 
     async fn run(&self) -> Result<PrintedCredential, CredentialProcessError> {
         let program = &self.command[0];
-        // The program may ask for a one-time password.
+        // stdin and stderr are inherited, because the program may ask for a one-time password.
         let child = Command::new(program)
             .args(&self.command[1..])
             .envs(&self.variables)
@@ -72,12 +73,12 @@ impl CredentialProcess {
             .spawn();
         let output = async { child?.wait_with_output().await }
             .await
-            .map_err(|error| CredentialProcessError::Start(program.clone(), error.kind()))?;
+            .map_err(|error| CredentialProcessError::CannotStart(program.clone(), error.kind()))?;
 
         if !output.status.success() {
             return Err(CredentialProcessError::Failed(output.status));
         }
-        serde_json::from_slice(&output.stdout).map_err(|_| CredentialProcessError::Output)
+        serde_json::from_slice(&output.stdout).map_err(|_| CredentialProcessError::InvalidOutput)
     }
 }
 
@@ -111,6 +112,7 @@ impl CredentialProvider for CredentialProcess {
             secret_key: printed.secret_access_key,
             token: printed.session_token,
         });
+
         *cached = Some((Arc::clone(&credential), printed.expiration));
         Ok(credential)
     }

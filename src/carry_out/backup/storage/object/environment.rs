@@ -6,36 +6,37 @@ use std::path::{Path, PathBuf};
 use crate::carry_out::backup::storage::StorageError;
 use crate::model::backup::place::Bucket;
 
-/// Only with this variable set to `true` are credentials requested from the metadata address of
-/// the cloud: on a shared host, that would be another identity than the user's.
-const METADATA_VARIABLE: &str = "KUBECTL_MARIADB_CLOUD_METADATA";
+/// The variable that allows requesting credentials from the cloud's metadata address. That is off
+/// by default, because on a shared host it would yield an identity other than the user's.
+const ALLOW_METADATA_VARIABLE: &str = "KUBECTL_MARIADB_CLOUD_METADATA";
 
-/// The variables and files of the user, or the same settings from an object of mariadb-operator.
+/// The settings for an object store: the user's variables and files, or their equivalents from an
+/// object of mariadb-operator.
 #[derive(Clone, Default)]
-pub struct Environment {
+pub struct ObjectStoreEnvironment {
     pub variables: BTreeMap<String, String>,
     pub home: Option<PathBuf>,
-    /// More trusted certificates, in PEM.
+    /// Additional trusted certificates, in PEM.
     pub ca_bundle: Option<Vec<u8>>,
 }
 
-impl Environment {
-    /// The value of the first of these variables that is not empty.
-    pub(super) fn first(&self, names: &[&str]) -> Option<&str> {
+impl ObjectStoreEnvironment {
+    /// Returns the value of the first of these variables that is set and not empty.
+    pub(super) fn first_non_empty(&self, names: &[&str]) -> Option<&str> {
         let values = names.iter().filter_map(|name| self.variables.get(*name));
         values.map(String::as_str).find(|value| !value.is_empty())
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.first(&[name])
+        self.first_non_empty(&[name])
     }
 
-    pub(super) fn allows_metadata(&self) -> bool {
-        matches!(self.get(METADATA_VARIABLE), Some("true" | "1"))
+    pub(super) fn allows_cloud_metadata(&self) -> bool {
+        matches!(self.get(ALLOW_METADATA_VARIABLE), Some("true" | "1"))
     }
 
-    /// The file that `variable` names, or else `default` in the home folder.
-    pub(super) fn path(&self, variable: &str, default: &str) -> Option<PathBuf> {
+    /// Returns the file that `variable` names, or else `default` in the home folder.
+    pub(super) fn config_path(&self, variable: &str, default: &str) -> Option<PathBuf> {
         match self.get(variable) {
             Some(path) => Some(path.into()),
             None => self.home.as_ref().map(|home| home.join(default)),
@@ -43,48 +44,50 @@ impl Environment {
     }
 }
 
-/// `how`: the usual ways to provide credentials for this kind of store.
-pub(super) fn no_credentials(bucket: &Bucket, how: &str) -> StorageError {
-    StorageError::settings(
+/// Builds the error for missing credentials. `hint` names the usual ways to provide them for this
+/// kind of store.
+pub(super) fn no_credentials_error(bucket: &Bucket, hint: &str) -> StorageError {
+    StorageError::invalid_settings(
         format!("there are no credentials for {bucket}"),
-        format!("{how}; {METADATA_VARIABLE}=true uses the identity of this cloud machine"),
+        format!("{hint}; {ALLOW_METADATA_VARIABLE}=true uses the identity of this cloud machine"),
     )
 }
 
-pub(super) fn unreadable_file(path: &Path, error: &dyn std::fmt::Display) -> StorageError {
-    StorageError::settings(
+pub(super) fn unreadable_file_error(path: &Path, error: &dyn std::fmt::Display) -> StorageError {
+    StorageError::invalid_settings(
         format!("{} cannot be read: {error}", path.display()),
         "correct the file, or the setting that names it",
     )
 }
 
-pub(super) fn invalid_settings(bucket: &Bucket, error: &object_store::Error) -> StorageError {
+pub(super) fn invalid_settings_error(bucket: &Bucket, error: &object_store::Error) -> StorageError {
     let reason =
         std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string);
-    StorageError::settings(
+    StorageError::invalid_settings(
         format!("the settings for {bucket} are not usable: {reason}"),
         "check the variables with its address and credentials",
     )
 }
 
-/// An endpoint without a slash at its end.
+/// Validates the URL of an endpoint, and returns it without a trailing slash.
 pub(super) fn parse_endpoint(text: &str) -> Result<String, StorageError> {
     let url = reqwest::Url::parse(text)
         .ok()
         .filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
         .filter(|url| url.as_str().parse::<http::Uri>().is_ok());
     let url = url.ok_or_else(|| {
-        StorageError::settings(
+        StorageError::invalid_settings(
             format!("the address of the object store, {text}, is no usable URL"),
             "write it as https://HOST[:PORT]",
         )
     })?;
+
     Ok(url.as_str().trim_end_matches('/').to_owned())
 }
 
 #[cfg(test)]
-impl Environment {
-    pub(super) fn of(variables: &[(&str, &str)]) -> Self {
+impl ObjectStoreEnvironment {
+    pub(super) fn from_variables(variables: &[(&str, &str)]) -> Self {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         Self {
             variables: variables.iter().map(owned).collect(),

@@ -1,4 +1,5 @@
-//! The HTTP client of all object stores: with the proxy rules of kubectl, and private CAs.
+//! The HTTP client for all object stores. It follows the proxy rules of kubectl, and supports
+//! private CAs.
 
 use std::error::Error;
 use std::fs;
@@ -17,17 +18,19 @@ use reqwest::{Certificate, Proxy, Url};
 use crate::api::proxy;
 use crate::carry_out::backup::storage::StorageError;
 
-use super::Environment;
-use super::environment::unreadable_file;
+use super::ObjectStoreEnvironment;
+use super::environment::unreadable_file_error;
 
-/// The address that is used for the host name of the store, as for `kubectl port-forward`.
-const ADDRESS_VARIABLE: &str = "KUBECTL_MARIADB_STORE_IP";
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
-/// It includes the upload of one part.
-const RESPONSE_LIMIT: Duration = Duration::from_secs(300);
+/// The variable with an IP address to which the store's host name resolves, for use with `kubectl
+/// port-forward`.
+const STORE_IP_VARIABLE: &str = "KUBECTL_MARIADB_STORE_IP";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for a response, including the upload of one part.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The pauses add up to less than a minute: after that, the server ends a dump that is not read.
-pub(super) const RETRIES: RetryConfig = RetryConfig {
+/// How requests are retried. The pauses add up to less than a minute, because after that the
+/// MariaDB server ends a dump that is not being read.
+pub(super) const RETRY_CONFIG: RetryConfig = RetryConfig {
     backoff: BackoffConfig {
         init_backoff: Duration::from_millis(500),
         max_backoff: Duration::from_secs(8),
@@ -38,20 +41,21 @@ pub(super) const RETRIES: RetryConfig = RetryConfig {
 };
 
 #[derive(Clone, Debug)]
-pub(super) struct Transport(pub reqwest::Client);
+pub(super) struct ObjectStoreHttpClient(pub reqwest::Client);
 
-impl Transport {
-    /// `ca_file`: certificates that are trusted in addition to those of the system and `SSL_CERT_FILE`.
+impl ObjectStoreHttpClient {
+    /// Builds the client. The certificates in `ca_file` are trusted in addition to those of the
+    /// system and of `SSL_CERT_FILE`.
     pub(super) fn new(
-        environment: &Environment,
+        environment: &ObjectStoreEnvironment,
         ca_file: Option<&str>,
     ) -> Result<Self, StorageError> {
-        // It fails only if a provider is installed already.
+        // This fails only if a provider is installed already.
         #[allow(deprecated, reason = "kube uses ring, too")]
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let unusable = |error: reqwest::Error| {
-            let cause = innermost(&error);
-            StorageError::settings(
+        let setup_error = |error: reqwest::Error| {
+            let cause = root_cause_message(&error);
+            StorageError::invalid_settings(
                 format!("no client for the object store can be set up: {cause}"),
                 "check the certificates of its CA",
             )
@@ -62,13 +66,13 @@ impl Transport {
             certificates.extend(read_certificates(Path::new(file))?);
         }
         if let Some(pem) = &environment.ca_bundle {
-            certificates.extend(Certificate::from_pem_bundle(pem).map_err(unusable)?);
+            certificates.extend(Certificate::from_pem_bundle(pem).map_err(setup_error)?);
         }
 
         let variables = environment.variables.clone();
         for any_store in ["http://store", "https://store"].map(http::Uri::from_static) {
-            proxy::choose(&any_store, None, &variables).map_err(|failure| {
-                StorageError::settings(failure.message, "correct the variable, or unset it")
+            proxy::choose_proxy(&any_store, None, &variables).map_err(|failure| {
+                StorageError::invalid_settings(failure.message, "correct the variable, or unset it")
             })?;
         }
         let proxy = Proxy::custom(move |url: &Url| {
@@ -76,37 +80,39 @@ impl Transport {
             if url.host_str().is_some_and(is_metadata_host) {
                 return None;
             }
-            let proxy = proxy::choose(&url.as_str().parse().ok()?, None, &variables).ok()??;
+            let proxy =
+                proxy::choose_proxy(&url.as_str().parse().ok()?, None, &variables).ok()??;
             Some(proxy.to_string().replacen("socks5://", "socks5h://", 1))
         });
+
         let mut builder = reqwest::Client::builder();
-        if let Some(address) = environment.get(ADDRESS_VARIABLE) {
-            builder = builder.dns_resolver(FixedAddress::parse(address)?);
+        if let Some(address) = environment.get(STORE_IP_VARIABLE) {
+            builder = builder.dns_resolver(FixedAddressResolver::parse(address)?);
         }
         let client = builder
             .user_agent(concat!("kubectl-mariadb/", env!("CARGO_PKG_VERSION")))
             .proxy(proxy)
             .tls_certs_merge(certificates)
-            .connect_timeout(CONNECT_LIMIT)
-            .read_timeout(RESPONSE_LIMIT)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(RESPONSE_TIMEOUT)
             .http1_only()
             .build();
-        client.map(Self).map_err(unusable)
+        client.map(Self).map_err(setup_error)
     }
 }
 
-impl HttpConnector for Transport {
+impl HttpConnector for ObjectStoreHttpClient {
     fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl HttpService for Transport {
-    /// A rejected certificate gets a kind of error that is not retried.
+impl HttpService for ObjectStoreHttpClient {
+    /// Sends a request. A rejected certificate is reported as a kind of error that is not retried.
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         self.0.call(request).await.map_err(|error| {
-            if innermost(&error).contains("certificate") {
+            if root_cause_message(&error).contains("certificate") {
                 HttpError::new(HttpErrorKind::Unknown, error)
             } else {
                 error
@@ -115,20 +121,20 @@ impl HttpService for Transport {
     }
 }
 
-struct FixedAddress(IpAddr);
+struct FixedAddressResolver(IpAddr);
 
-impl FixedAddress {
+impl FixedAddressResolver {
     fn parse(text: &str) -> Result<Self, StorageError> {
         text.parse().map(Self).map_err(|_| {
-            StorageError::settings(
-                format!("{ADDRESS_VARIABLE} is no IP address: {text}"),
+            StorageError::invalid_settings(
+                format!("{STORE_IP_VARIABLE} is no IP address: {text}"),
                 "write it without a port, such as 127.0.0.1",
             )
         })
     }
 }
 
-impl Resolve for FixedAddress {
+impl Resolve for FixedAddressResolver {
     fn resolve(&self, _name: Name) -> Resolving {
         // The port 0 is replaced by that of the URL.
         let addresses: Addrs = Box::new(std::iter::once(SocketAddr::new(self.0, 0)));
@@ -140,14 +146,16 @@ fn is_metadata_host(host: &str) -> bool {
     host.starts_with("169.254.") || host == "metadata.google.internal"
 }
 
-fn innermost(error: &(dyn Error + 'static)) -> String {
-    error.source().map_or_else(|| error.to_string(), innermost)
+fn root_cause_message(error: &(dyn Error + 'static)) -> String {
+    error
+        .source()
+        .map_or_else(|| error.to_string(), root_cause_message)
 }
 
 fn read_certificates(file: &Path) -> Result<Vec<Certificate>, StorageError> {
-    let pem = fs::read(file).map_err(|error| unreadable_file(file, &error))?;
+    let pem = fs::read(file).map_err(|error| unreadable_file_error(file, &error))?;
     Certificate::from_pem_bundle(&pem)
         .ok()
         .filter(|certificates| !certificates.is_empty())
-        .ok_or_else(|| unreadable_file(file, &"it contains no certificate in PEM"))
+        .ok_or_else(|| unreadable_file_error(file, &"it contains no certificate in PEM"))
 }

@@ -27,57 +27,63 @@ use object_store::{
 };
 use tokio::time::timeout;
 
-use crate::model::backup::place::{Bucket, Provider};
-use crate::model::backup::{Stored, readable};
+use crate::model::backup::place::{Bucket, ObjectStoreProvider};
+use crate::model::backup::{StoredBackupFile, parse_description_json};
 
 use super::{
-    Checksum, FileWriter, Hasher, Storage, StorageError, description_path, parse_description,
+    ChecksumHasher, FileChecksum, FileWriter, Storage, StorageError, description_path,
+    parse_description,
 };
 
-pub use environment::Environment;
+pub use environment::ObjectStoreEnvironment;
 
 /// How many descriptions are read, or objects deleted, at the same time.
 const PARALLEL_REQUESTS: usize = 16;
 /// A download that receives nothing for this long is resumed on a new connection.
-const STALL_LIMIT: Duration = Duration::from_secs(60);
+const DOWNLOAD_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for aborting a multipart upload: the store may hang.
-const ABORT_LIMIT: Duration = Duration::from_secs(10);
+const ABORT_UPLOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-trait Client: ObjectStore + MultipartStore + PaginatedListStore {}
+trait ObjectStoreClient: ObjectStore + MultipartStore + PaginatedListStore {}
 
-impl<T: ObjectStore + MultipartStore + PaginatedListStore> Client for T {}
+impl<T: ObjectStore + MultipartStore + PaginatedListStore> ObjectStoreClient for T {}
 
 /// A bucket, and the credentials for it.
 pub struct BucketStorage {
-    client: Arc<dyn Client>,
+    client: Arc<dyn ObjectStoreClient>,
     bucket: Bucket,
-    /// The multipart upload that is not complete.
-    unfinished: RefCell<Option<(Path, MultipartId)>>,
+    /// The multipart upload that was started and is not complete yet.
+    unfinished_upload: RefCell<Option<(Path, MultipartId)>>,
 }
 
 impl BucketStorage {
     /// # Errors
-    /// `environment` has no credentials, or an unusable setting.
-    pub async fn open(bucket: &Bucket, environment: &Environment) -> Result<Self, StorageError> {
-        let client: Arc<dyn Client> = match bucket.provider {
-            Provider::S3 => Arc::new(s3::connect(bucket, environment).await?),
-            Provider::Gcs => Arc::new(gcs::connect(bucket, environment)?),
-            Provider::Azure => Arc::new(azure::connect(bucket, environment)?),
+    /// If `environment` has no credentials, or an unusable setting.
+    pub async fn open(
+        bucket: &Bucket,
+        environment: &ObjectStoreEnvironment,
+    ) -> Result<Self, StorageError> {
+        let client: Arc<dyn ObjectStoreClient> = match bucket.provider {
+            ObjectStoreProvider::S3 => Arc::new(s3::build_s3_client(bucket, environment).await?),
+            ObjectStoreProvider::Gcs => Arc::new(gcs::build_gcs_client(bucket, environment)?),
+            ObjectStoreProvider::Azure => Arc::new(azure::build_azure_client(bucket, environment)?),
         };
         Ok(Self {
             client,
             bucket: bucket.clone(),
-            unfinished: RefCell::default(),
+            unfinished_upload: RefCell::default(),
         })
     }
 
-    /// The objects whose keys begin with `prefix`. With a `delimiter`, not those in subfolders.
-    async fn objects(
+    /// Lists the objects whose keys begin with `prefix`. With a `delimiter`, objects in subfolders
+    /// are omitted.
+    async fn list_objects(
         &self,
         prefix: &str,
         delimiter: Option<&'static str>,
     ) -> Result<Vec<ObjectMeta>, StorageError> {
-        let (mut objects, mut page_token) = (Vec::new(), None);
+        let mut objects = Vec::new();
+        let mut page_token = None;
         loop {
             let options = PaginatedListOptions {
                 delimiter: delimiter.map(Into::into),
@@ -94,12 +100,17 @@ impl BucketStorage {
         }
     }
 
-    /// Adds their descriptions to `objects`, and leaves out what is no file of its own.
-    async fn with_descriptions(&self, objects: &[ObjectMeta]) -> Result<Vec<Stored>, StorageError> {
+    /// Converts `objects` to stored files with their descriptions. Description files and folder
+    /// markers are omitted.
+    async fn with_descriptions(
+        &self,
+        objects: &[ObjectMeta],
+    ) -> Result<Vec<StoredBackupFile>, StorageError> {
         let keys: BTreeSet<&str> = objects
             .iter()
             .map(|object| object.location.as_ref())
             .collect();
+
         // Consoles and gateways store an empty object for each folder.
         let is_folder = |object: &ObjectMeta| {
             let folder = format!("{}/", object.location);
@@ -116,9 +127,9 @@ impl BucketStorage {
                 true => self.read_text(&description).await?,
                 false => None,
             };
-            Ok::<_, StorageError>(Stored {
-                backup: text.and_then(|text| readable(&text).ok()),
-                ..stored(object)?
+            Ok::<_, StorageError>(StoredBackupFile {
+                description: text.and_then(|text| parse_description_json(&text).ok()),
+                ..to_stored_file(object)?
             })
         });
         let described = stream::iter(described).buffered(PARALLEL_REQUESTS);
@@ -135,61 +146,68 @@ impl BucketStorage {
         }
     }
 
-    /// Reads the rest of an object. `version` ensures that all attempts read the same one.
-    async fn read_rest(
+    /// Reads the part of an object that `hasher` has not seen yet. `etag` ensures that all attempts
+    /// read the same version.
+    async fn read_remaining_bytes(
         &self,
         key: &str,
-        version: &mut Option<String>,
-        hasher: &mut Hasher,
+        etag: &mut Option<String>,
+        hasher: &mut ChecksumHasher,
         sink: &mut dyn Write,
     ) -> Result<(), StorageError> {
         let options = GetOptions {
             range: (hasher.size() > 0).then(|| GetRange::Offset(hasher.size())),
-            if_match: version.clone(),
+            if_match: etag.clone(),
             ..GetOptions::default()
         };
+
         let response = match self.client.get_opts(&object_path(key)?, options).await {
             Err(object_store::Error::NotFound { .. }) => {
-                return Err(StorageError::NotFound(self.display(key)));
+                return Err(StorageError::NotFound(self.display_name(key)));
             }
             response => response?,
         };
-        version.clone_from(&response.meta.e_tag);
+        etag.clone_from(&response.meta.e_tag);
 
         let stalled = |_| {
-            let seconds = STALL_LIMIT.as_secs();
+            let seconds = DOWNLOAD_STALL_TIMEOUT.as_secs();
             StorageError::Unreachable(format!("it has sent nothing for {seconds} s"))
         };
         let mut body = response.into_stream();
-        while let Some(bytes) = timeout(STALL_LIMIT, body.next()).await.map_err(stalled)? {
+        while let Some(bytes) = timeout(DOWNLOAD_STALL_TIMEOUT, body.next())
+            .await
+            .map_err(stalled)?
+        {
             let bytes = bytes?;
             hasher.update(&bytes);
-            sink.write_all(&bytes).map_err(StorageError::Sink)?;
+            sink.write_all(&bytes).map_err(StorageError::Destination)?;
         }
+
         Ok(())
     }
 }
 
 #[async_trait(?Send)]
 impl Storage for BucketStorage {
-    fn display(&self, path: &str) -> String {
+    fn display_name(&self, path: &str) -> String {
         format!("{}/{path}", self.bucket)
     }
 
-    async fn list(&self, folder: &str) -> Result<Vec<Stored>, StorageError> {
+    async fn list_files(&self, folder: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
         let prefix = folder_prefix(folder);
-        let objects = self.objects(&prefix, Some("/")).await?;
+        let objects = self.list_objects(&prefix, Some("/")).await?;
         let files = self.with_descriptions(&objects).await?;
         let relative = files.into_iter().filter_map(|file| {
             let name = file.name.strip_prefix(&prefix)?.to_owned();
-            Some(Stored { name, ..file })
+            Some(StoredBackupFile { name, ..file })
         });
         Ok(relative.collect())
     }
 
-    /// All objects whose keys begin with `path`, named by their keys, without stored binary logs.
-    async fn list_backups(&self, path: &str) -> Result<Vec<Stored>, StorageError> {
-        let mut objects = self.objects(path, None).await?;
+    /// Lists all objects whose keys begin with `path`, under their full keys, except stored binary
+    /// logs.
+    async fn list_backups(&self, path: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
+        let mut objects = self.list_objects(path, None).await?;
         objects.retain(|object| {
             let rest = object.location.as_ref().strip_prefix(path);
             rest.is_some_and(|rest| !rest.contains(".binlogs/"))
@@ -197,35 +215,44 @@ impl Storage for BucketStorage {
         self.with_descriptions(&objects).await
     }
 
-    async fn find(&self, path: &str) -> Result<Option<Stored>, StorageError> {
+    async fn find_file(&self, path: &str) -> Result<Option<StoredBackupFile>, StorageError> {
         let object = match self.client.head(&object_path(path)?).await {
             Ok(object) => object,
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             Err(error) => {
                 let error = StorageError::from(error);
                 if matches!(error, StorageError::Rejected(_)) {
-                    // The response to HEAD has no text, but that to a listing tells the reason.
-                    self.objects(path, Some("/")).await?;
+                    // The response to HEAD has no body, but the response to a listing gives the
+                    // reason.
+                    self.list_objects(path, Some("/")).await?;
                 }
                 return Err(error);
             }
         };
 
         let text = self.read_text(&description_path(path)).await?;
-        let backup = text.map(|text| parse_description(&self.display(path), &text));
-        Ok(Some(Stored {
-            backup: backup.transpose()?,
-            ..stored(&object)?
+        let backup = text.map(|text| parse_description(&self.display_name(path), &text));
+        Ok(Some(StoredBackupFile {
+            description: backup.transpose()?,
+            ..to_stored_file(&object)?
         }))
     }
 
-    /// The library resumes a download only a few times, and only during its first minutes. This
-    /// continues as long as each attempt brings more bytes.
-    async fn read(&self, path: &str, sink: &mut dyn Write) -> Result<Checksum, StorageError> {
-        let (mut hasher, mut version) = (Hasher::default(), None);
+    /// Downloads a file, and resumes as long as each attempt brings more bytes. The `object_store`
+    /// crate resumes only a few times, and only in the first minutes.
+    async fn read_file(
+        &self,
+        path: &str,
+        sink: &mut dyn Write,
+    ) -> Result<FileChecksum, StorageError> {
+        let mut hasher = ChecksumHasher::default();
+        let mut etag = None;
         loop {
             let size_before = hasher.size();
-            match self.read_rest(path, &mut version, &mut hasher, sink).await {
+            match self
+                .read_remaining_bytes(path, &mut etag, &mut hasher, sink)
+                .await
+            {
                 Ok(()) => return Ok(hasher.finish()),
                 Err(StorageError::Unreachable(_)) if hasher.size() > size_before => {}
                 Err(error) => return Err(error),
@@ -233,7 +260,7 @@ impl Storage for BucketStorage {
         }
     }
 
-    async fn create<'s>(
+    async fn create_file<'s>(
         &'s self,
         path: &str,
         expected_size: u64,
@@ -251,7 +278,7 @@ impl Storage for BucketStorage {
     }
 
     async fn delete_folder(&self, folder: &str) -> Result<(), StorageError> {
-        let objects = self.objects(&folder_prefix(folder), Some("/")).await?;
+        let objects = self.list_objects(&folder_prefix(folder), Some("/")).await?;
         let deletions = objects
             .iter()
             .map(|object| self.delete_file(object.location.as_ref()));
@@ -259,10 +286,15 @@ impl Storage for BucketStorage {
         deletions.try_collect().await
     }
 
-    /// The store would keep the parts, unlisted.
+    /// Aborts an unfinished multipart upload. Otherwise the store would keep its parts without
+    /// listing them.
     async fn discard_unfinished(&self) {
-        if let Some((path, id)) = self.unfinished.take() {
-            let _ = timeout(ABORT_LIMIT, self.client.abort_multipart(&path, &id)).await;
+        if let Some((path, id)) = self.unfinished_upload.take() {
+            let _ = timeout(
+                ABORT_UPLOAD_TIMEOUT,
+                self.client.abort_multipart(&path, &id),
+            )
+            .await;
         }
     }
 }
@@ -276,22 +308,23 @@ fn folder_prefix(folder: &str) -> String {
 
 fn object_path(key: &str) -> Result<Path, StorageError> {
     Path::parse(key).map_err(|_| {
-        StorageError::settings(
+        StorageError::invalid_settings(
             format!("{key:?} cannot be the key of a backup"),
             "use a key without `//`, `.` or `..` as a folder, and without control characters",
         )
     })
 }
 
-fn stored(object: &ObjectMeta) -> Result<Stored, StorageError> {
+fn to_stored_file(object: &ObjectMeta) -> Result<StoredBackupFile, StorageError> {
     let key = object.location.to_string();
     let modified = Timestamp::from_second(object.last_modified.timestamp()).map_err(|error| {
         StorageError::Rejected(format!("the time of {key} is invalid: {error}"))
     })?;
-    Ok(Stored::new(key, object.size, modified))
+    Ok(StoredBackupFile::new(key, object.size, modified))
 }
 
-/// The library's own text has URLs, counters and whole XML documents. Only the reason is kept.
+/// Keeps only the reason of an `object_store` error, whose own text has URLs, counters and whole
+/// XML documents.
 impl From<object_store::Error> for StorageError {
     fn from(error: object_store::Error) -> Self {
         let first: &(dyn Error + 'static) = &error;
@@ -299,14 +332,15 @@ impl From<object_store::Error> for StorageError {
         let innermost = causes().last().unwrap_or(first).to_string();
 
         if causes().any(|cause| cause.is::<credential_process::CredentialProcessError>()) {
-            return Self::settings(innermost, "check the profile, or log in again");
+            return Self::invalid_settings(innermost, "check the profile, or log in again");
         }
         if causes().any(|cause| cause.is::<object_store::client::HttpError>()) {
             return Self::Unreachable(innermost);
         }
-        let message = xml_element(&innermost, "Message")
+
+        let message = xml_element_text(&innermost, "Message")
             .and_then(|message| message.lines().next())
-            .or_else(|| xml_element(&innermost, "Code"));
+            .or_else(|| xml_element_text(&innermost, "Code"));
         let status = || {
             let text = innermost.trim_start_matches("Server returned non-2xx status code: ");
             text.trim_end_matches([':', ' ', '\n'])
@@ -315,8 +349,8 @@ impl From<object_store::Error> for StorageError {
     }
 }
 
-/// The text of an element of a short XML document.
-fn xml_element<'a>(document: &'a str, element: &str) -> Option<&'a str> {
+/// Returns the text of an element of a short XML document.
+fn xml_element_text<'a>(document: &'a str, element: &str) -> Option<&'a str> {
     let (_, rest) = document.split_once(&format!("<{element}>"))?;
     rest.split_once('<').map(|(text, _)| text)
 }

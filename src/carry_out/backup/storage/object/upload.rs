@@ -14,39 +14,41 @@ use crate::carry_out::backup::storage::{FileWriter, StorageError};
 use super::BucketStorage;
 
 const MIB: u64 = 1 << 20;
-const SMALLEST_PART: u64 = 8 * MIB;
-/// The limit of Azure. That of S3 is 5 GiB.
-const LARGEST_PART: u64 = 4000 * MIB;
-/// S3 accepts 10,000 parts. The last thousand are a reserve for an estimate that was far too low.
-const EQUAL_PARTS: u64 = 9000;
-const RESERVE_FACTOR: u64 = 16;
-/// The size of the parts that are being sent, unless a single one is larger.
-const SENDING_BYTES: u64 = 24 * MIB;
+const MIN_PART_SIZE: u64 = 8 * MIB;
+/// The largest part that Azure accepts. The limit of S3 is 5 GiB.
+const MAX_PART_SIZE: u64 = 4000 * MIB;
+/// How many parts have the regular size. S3 accepts 10,000 parts; the last thousand are larger, as
+/// a reserve for an estimate that was far too low.
+const REGULAR_PART_COUNT: u64 = 9000;
+const RESERVE_PART_SIZE_FACTOR: u64 = 16;
+/// The limit for the total size of the parts that are being sent, unless a single part is larger.
+const MAX_BYTES_IN_FLIGHT: u64 = 24 * MIB;
 
-/// The size of the part with this index. Cloudflare R2 requires equal parts, so they are chosen to
-/// hold twice the expected size.
+/// Returns the size of the part with this index. Cloudflare R2 requires parts of equal size, so the
+/// regular parts together hold twice the expected size.
 fn part_size(expected_size: u64, index: u64) -> u64 {
-    let size = (expected_size / EQUAL_PARTS * 2)
+    let size = (expected_size / REGULAR_PART_COUNT * 2)
         .next_multiple_of(MIB)
-        .max(SMALLEST_PART);
-    let factor = if index < EQUAL_PARTS {
+        .max(MIN_PART_SIZE);
+    let factor = if index < REGULAR_PART_COUNT {
         1
     } else {
-        RESERVE_FACTOR
+        RESERVE_PART_SIZE_FACTOR
     };
-    (size * factor).min(LARGEST_PART)
+    (size * factor).min(MAX_PART_SIZE)
 }
 
-/// An object that is being written. One that fits into a single part is sent by a single request.
+/// Uploads an object. An object that fits into a single part is sent in a single request.
 pub(super) struct ObjectWriter<'a> {
     storage: &'a BucketStorage,
     path: Path,
     expected_size: u64,
     upload_id: Option<MultipartId>,
     buffer: Vec<u8>,
-    /// Tasks, so that they continue while the next part is filled.
-    sending: VecDeque<JoinHandle<object_store::Result<PartId>>>,
-    sent: Vec<PartId>,
+    /// The parts that are being uploaded. Each is a task, so that it continues while the next part
+    /// is filled.
+    parts_in_flight: VecDeque<JoinHandle<object_store::Result<PartId>>>,
+    uploaded_parts: Vec<PartId>,
 }
 
 impl<'a> ObjectWriter<'a> {
@@ -57,37 +59,40 @@ impl<'a> ObjectWriter<'a> {
             expected_size,
             upload_id: None,
             buffer: Vec::new(),
-            sending: VecDeque::new(),
-            sent: Vec::new(),
+            parts_in_flight: VecDeque::new(),
+            uploaded_parts: Vec::new(),
         }
     }
 
-    fn next_index(&self) -> usize {
-        self.sent.len() + self.sending.len()
+    fn next_part_index(&self) -> usize {
+        self.uploaded_parts.len() + self.parts_in_flight.len()
     }
 
     fn next_part_size(&self) -> u64 {
-        part_size(self.expected_size, self.next_index() as u64)
+        part_size(self.expected_size, self.next_part_index() as u64)
     }
 
-    async fn begin_upload(&mut self) -> Result<MultipartId, StorageError> {
+    async fn ensure_upload_started(&mut self) -> Result<MultipartId, StorageError> {
         if let Some(id) = &self.upload_id {
             return Ok(id.clone());
         }
+
         let id = self.storage.client.create_multipart(&self.path).await?;
         let unfinished = (self.path.clone(), id.clone());
-        self.storage.unfinished.replace(Some(unfinished));
+        self.storage.unfinished_upload.replace(Some(unfinished));
         Ok(self.upload_id.insert(id).clone())
     }
 
     async fn send_buffer(&mut self) -> Result<(), StorageError> {
-        let id = self.begin_upload().await?;
-        let parallel = (SENDING_BYTES / self.next_part_size()).max(1);
-        self.wait_for_parts(parallel as usize - 1).await?;
+        let id = self.ensure_upload_started().await?;
+        let max_parallel_parts = (MAX_BYTES_IN_FLIGHT / self.next_part_size()).max(1);
+        self.wait_for_parts(max_parallel_parts as usize - 1).await?;
 
-        let (client, path) = (Arc::clone(&self.storage.client), self.path.clone());
-        let (index, part) = (self.next_index(), std::mem::take(&mut self.buffer));
-        self.sending.push_back(tokio::spawn(async move {
+        let client = Arc::clone(&self.storage.client);
+        let path = self.path.clone();
+        let index = self.next_part_index();
+        let part = std::mem::take(&mut self.buffer);
+        self.parts_in_flight.push_back(tokio::spawn(async move {
             client.put_part(&path, &id, index, part.into()).await
         }));
         Ok(())
@@ -95,11 +100,11 @@ impl<'a> ObjectWriter<'a> {
 
     /// Waits until at most `remaining` parts are being sent.
     async fn wait_for_parts(&mut self, remaining: usize) -> Result<(), StorageError> {
-        while self.sending.len() > remaining {
-            let part = (&mut self.sending[0]).await;
-            self.sending.pop_front();
+        while self.parts_in_flight.len() > remaining {
+            let part = (&mut self.parts_in_flight[0]).await;
+            self.parts_in_flight.pop_front();
             let part = part.map_err(|error| StorageError::Unreachable(error.to_string()))?;
-            self.sent.push(part?);
+            self.uploaded_parts.push(part?);
         }
         Ok(())
     }
@@ -107,7 +112,9 @@ impl<'a> ObjectWriter<'a> {
 
 impl Drop for ObjectWriter<'_> {
     fn drop(&mut self) {
-        self.sending.iter().for_each(JoinHandle::abort);
+        for task in &self.parts_in_flight {
+            task.abort();
+        }
     }
 }
 
@@ -116,13 +123,13 @@ impl FileWriter for ObjectWriter<'_> {
     async fn write(&mut self, mut bytes: &[u8]) -> Result<(), StorageError> {
         while !bytes.is_empty() {
             let room = self.next_part_size() as usize - self.buffer.len();
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
+            let (fitting, overflow) = bytes.split_at(room.min(bytes.len()));
             self.buffer.reserve_exact(room);
-            self.buffer.extend_from_slice(now);
-            if now.len() == room {
+            self.buffer.extend_from_slice(fitting);
+            if fitting.len() == room {
                 self.send_buffer().await?;
             }
-            bytes = later;
+            bytes = overflow;
         }
         Ok(())
     }
@@ -139,32 +146,12 @@ impl FileWriter for ObjectWriter<'_> {
             self.send_buffer().await?;
         }
         self.wait_for_parts(0).await?;
-        let parts = std::mem::take(&mut self.sent);
+        let parts = std::mem::take(&mut self.uploaded_parts);
         client.complete_multipart(&self.path, &id, parts).await?;
-        self.storage.unfinished.take();
+        self.storage.unfinished_upload.take();
         Ok(())
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn equal_parts_hold_twice_the_expected_size() {
-        for gib in [0, 1, 20, 100, 1000, 5000] {
-            let expected = gib << 30;
-            let size = part_size(expected, 0);
-            assert_eq!(size, part_size(expected, EQUAL_PARTS - 1));
-            assert!(size * EQUAL_PARTS >= 2 * expected, "{gib} GiB");
-        }
-        assert_eq!(part_size(10 << 30, 0), 8 * MIB);
-    }
-
-    #[test]
-    fn a_wrong_estimate_does_not_end_the_upload_early() {
-        let capacity: u64 = (0..10_000).map(|index| part_size(0, index)).sum();
-        assert!(capacity > 190 << 30);
-        assert_eq!(part_size(u64::MAX / 4, 9999), LARGEST_PART);
-    }
-}
+mod tests;

@@ -1,85 +1,93 @@
 use super::*;
-use crate::decide::operation::abort::undo;
-use crate::decide::operation::decide;
-use crate::decide::operation::intent::Intent;
-use crate::decide::operation::journal::Operation;
-use crate::decide::operation::scale::Volumes;
-use crate::decide::operation::task::Task;
-use crate::decide::operation::testing::{self, New};
+use crate::decide::operation::decide_operation;
+use crate::decide::operation::lifecycle::abort::plan_operation_abort;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::scale::ExistingVolumePolicy;
+use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Claim;
 use crate::model::operator::{BackupKind, ClusterMode, OperatorBackup};
 use crate::model::testing::{
-    claim, condition, noon, operated_replication, operator_of, replica, server_of, view_of,
+    bound_claim, healthy_replica_member, managing_operator_mut, noon, operator_condition,
+    operator_managed_replication, operator_view_mut, server_report_mut,
 };
 
-fn says(seen: &mut Snapshot, name: &str, holds: bool, reason: &str) {
-    let conditions = &mut view_of(seen).status.conditions;
+fn set_condition(snapshot: &mut Snapshot, name: &str, holds: bool, reason: &str) {
+    let conditions = &mut operator_view_mut(snapshot).status.conditions;
     conditions.retain(|condition| condition.name != name);
-    conditions.push(condition(name, holds, reason));
+    conditions.push(operator_condition(name, holds, reason));
 }
 
-fn claims(seen: &mut Snapshot) -> &mut Vec<Claim> {
-    match &mut seen.objects.claims {
+fn claims_mut(snapshot: &mut Snapshot) -> &mut Vec<Claim> {
+    match &mut snapshot.objects.claims {
         Fact::Known(claims) => claims,
         Fact::Unknown(why) => panic!("{why}"),
     }
 }
 
-fn backups(seen: &mut Snapshot) -> &mut Vec<OperatorBackup> {
-    match &mut operator_of(seen).backups {
+fn backups_mut(snapshot: &mut Snapshot) -> &mut Vec<OperatorBackup> {
+    match &mut managing_operator_mut(snapshot).backups {
         Fact::Known(backups) => backups,
         Fact::Unknown(why) => panic!("{why}"),
     }
 }
 
-fn backup(reason: &str) -> OperatorBackup {
+fn scale_out_backup_with(reason: &str) -> OperatorBackup {
     OperatorBackup {
         storage: None,
         kind: BackupKind::Physical,
         name: "db-pb-scaleout".to_owned(),
         uid: "b".to_owned(),
-        created: Some(noon()),
+        created_at: Some(noon()),
         schedule: None,
-        suspended: false,
-        complete: Some(condition("Complete", reason != "JobRunning", reason)),
+        is_suspended: false,
+        complete_condition: Some(operator_condition(
+            "Complete",
+            reason != "JobRunning",
+            reason,
+        )),
         last_scheduled: None,
-        copy_succeeded: None,
+        copy_succeeded_at: None,
         runs: Fact::Known(Vec::new()),
     }
 }
 
-fn named(name: &str) -> Claim {
+fn claim_named(name: &str) -> Claim {
     Claim {
         name: name.to_owned(),
-        ..claim(9)
+        ..bound_claim(9)
     }
 }
 
-/// `told`: the replicas in the operator's object. `replicas`: those of the StatefulSet.
-fn at(seen: &mut Snapshot, told: u32, replicas: u32) {
-    view_of(seen).spec.replicas = told;
-    seen.objects.stateful_set.replicas = replicas;
+/// Sets the replicas in the `MariaDB` object (`requested`), and those of the StatefulSet
+/// (`replicas`).
+fn set_replicas(snapshot: &mut Snapshot, requested: u32, replicas: u32) {
+    operator_view_mut(snapshot).spec.replicas = requested;
+    snapshot.objects.stateful_set.replicas = replicas;
     for ordinal in 3..replicas {
-        seen.members.insert(Ordinal(ordinal), replica(ordinal));
+        snapshot
+            .members
+            .insert(Ordinal(ordinal), healthy_replica_member(ordinal));
     }
-    seen.members.retain(|ordinal, _| ordinal.0 < replicas);
+    snapshot.members.retain(|ordinal, _| ordinal.0 < replicas);
 }
 
-fn begun(seen: &Snapshot, replicas: u32) -> Result<New, String> {
+fn try_begin_scale(snapshot: &Snapshot, replicas: u32) -> Result<NewOperation, String> {
     let intent = Intent::Scale(ScaleRequest {
         replicas,
-        current: None,
-        volumes: Volumes::Refuse,
-        accepted: None,
+        expected_replicas: None,
+        existing_volumes: ExistingVolumePolicy::Refuse,
+        accepted_loss: None,
     });
-    testing::begun(&intent, seen)
-        .map_err(|why| why.map_or_else(|why| why, |refusal| refused(&refusal)))
+    testing::try_begin_operation(&intent, snapshot)
+        .map_err(|why| why.map_or_else(|why| why, |refusal| format_refusal(&refusal)))
 }
 
-fn refused(refusal: &Refusal) -> String {
-    let ways: Vec<String> = refusal
-        .by_hand
+fn format_refusal(refusal: &Refusal) -> String {
+    let commands: Vec<String> = refusal
+        .suggested_commands
         .iter()
         .map(|command| format!("{command:?}"))
         .collect();
@@ -87,126 +95,150 @@ fn refused(refusal: &Refusal) -> String {
         "{} {}; {}; {}",
         refusal.rule.code,
         refusal.summary,
-        refusal.because.join("; "),
-        ways.join("; ")
+        refusal.evidence.join("; "),
+        commands.join("; ")
     )
 }
 
-fn told_of(decision: Decision) -> Result<Vec<Step>, String> {
+fn steps_or_message(decision: Decision) -> Result<Vec<Step>, String> {
     match decision {
-        Decision::Go(plan) => Ok(plan.steps),
-        Decision::Refuse(refusal) => Err(refused(&refusal)),
+        Decision::Proceed(plan) => Ok(plan.steps),
+        Decision::Refuse(refusal) => Err(format_refusal(&refusal)),
         Decision::Wait { why, .. } => Err(why),
         Decision::Done => Err("done".to_owned()),
     }
 }
 
-fn next(seen: &Snapshot, operation: &Operation) -> Result<Vec<Step>, String> {
-    if operation.aborting {
-        return told_of(undo(seen, operation));
+fn next_steps(snapshot: &Snapshot, operation: &Operation) -> Result<Vec<Step>, String> {
+    if operation.is_aborting {
+        return steps_or_message(plan_operation_abort(snapshot, operation));
     }
-    told_of(
-        decide(operation.goal, &operation.task, seen, &operation.memo)
+    steps_or_message(
+        decide_operation(operation.goal, &operation.task, snapshot, &operation.memo)
             .map_err(|why| why.to_string())?,
     )
 }
 
-fn ids(steps: &[Step]) -> Vec<&str> {
+fn step_ids(steps: &[Step]) -> Vec<&str> {
     steps.iter().map(|step| step.id.as_str()).collect()
 }
 
-fn own(operation: &mut Operation) -> &mut Operated {
+fn scale_state(operation: &mut Operation) -> &mut OperatorScale {
     match &mut operation.task {
-        Task::Operated(own) => own,
+        Task::OperatorScale(scale) => scale,
         other => panic!("{other:?}"),
     }
 }
 
-/// Begins `replicas`, with the first step begun.
-fn on_the_way(seen: &mut Snapshot, replicas: u32) -> Operation {
-    let mut operation = begun(seen, replicas).unwrap().operation();
-    let step = next(seen, &operation).unwrap().remove(0);
-    operation.begin(&step, noon());
-    let Action::Replicas { to, .. } = step.act else {
+/// A scale to `replicas` whose first step has begun.
+fn scale_with_first_step_begun(snapshot: &mut Snapshot, replicas: u32) -> Operation {
+    let mut operation = try_begin_scale(snapshot, replicas)
+        .unwrap()
+        .into_operation();
+    let step = next_steps(snapshot, &operation).unwrap().remove(0);
+    operation.begin_step(&step, noon());
+    let Action::SetOperatorReplicas { to, .. } = step.action else {
         panic!("{step:?}")
     };
-    view_of(seen).spec.replicas = to;
+    operator_view_mut(snapshot).spec.replicas = to;
     operation
 }
 
 #[test]
-fn replicas_come_one_at_a_time_and_what_the_backup_leaves_goes() {
-    let mut seen = operated_replication();
-    let new = begun(&seen, 5).unwrap().operation();
-    assert_eq!(ids(&next(&seen, &new).unwrap()), ["add db-3", "add db-4"]);
-    let mut operation = on_the_way(&mut seen, 5);
+fn replicas_are_added_one_at_a_time_and_the_backup_pvc_is_deleted() {
+    let mut snapshot = operator_managed_replication();
+    let new = try_begin_scale(&snapshot, 5).unwrap().into_operation();
+    assert_eq!(
+        step_ids(&next_steps(&snapshot, &new).unwrap()),
+        ["add db-3", "add db-4"]
+    );
+
+    let mut operation = scale_with_first_step_begun(&mut snapshot, 5);
     assert!(
-        next(&seen, &operation)
+        next_steps(&snapshot, &operation)
             .unwrap_err()
             .contains("has not started to add db-3 yet")
     );
-    says(&mut seen, "ScaledOut", false, "ScalingOut");
-    view_of(&mut seen).status.scale_out_from = Some(Ordinal(3));
-    backups(&mut seen).push(backup("JobRunning"));
-    let waits = next(&seen, &operation).unwrap_err();
+
+    set_condition(&mut snapshot, "ScaledOut", false, "ScalingOut");
+    operator_view_mut(&mut snapshot).status.scale_out_from = Some(Ordinal(3));
+    backups_mut(&mut snapshot).push(scale_out_backup_with("JobRunning"));
+    let wait_reason = next_steps(&snapshot, &operation).unwrap_err();
     assert!(
-        waits.contains("PhysicalBackup db-pb-scaleout: Complete is")
-            && waits.contains("ScalingOut"),
-        "{waits}"
+        wait_reason.contains("PhysicalBackup db-pb-scaleout: Complete is")
+            && wait_reason.contains("ScalingOut"),
+        "{wait_reason}"
     );
-    at(&mut seen, 4, 4);
+
+    set_replicas(&mut snapshot, 4, 4);
     assert!(
-        next(&seen, &operation).unwrap_err().contains("ScaledOut"),
+        next_steps(&snapshot, &operation)
+            .unwrap_err()
+            .contains("ScaledOut"),
         "the operator is not done"
     );
-    says(&mut seen, "ScaledOut", true, "ScaledOut");
+
+    set_condition(&mut snapshot, "ScaledOut", true, "ScaledOut");
     assert!(
-        next(&seen, &operation)
+        next_steps(&snapshot, &operation)
             .unwrap_err()
             .contains("scaleOutInitialIndex")
     );
-    view_of(&mut seen).status.scale_out_from = None;
+
+    operator_view_mut(&mut snapshot).status.scale_out_from = None;
     assert!(
-        next(&seen, &operation)
+        next_steps(&snapshot, &operation)
             .unwrap_err()
             .contains("has not removed PhysicalBackup")
     );
-    backups(&mut seen).clear();
-    claims(&mut seen).push(named("db-pb-scaleout"));
-    let tidies = next(&seen, &operation).unwrap();
-    assert!(ids(&tidies) == ["delete db-pb-scaleout", "add db-4"] && tidies[0].unasked);
-    operation.begin(&tidies[0], noon());
-    claims(&mut seen).pop();
-    assert_eq!(ids(&next(&seen, &operation).unwrap()), ["add db-4"]);
-    own(&mut operation).replicas = 4;
-    assert_eq!(next(&seen, &operation).unwrap_err(), "done");
+
+    backups_mut(&mut snapshot).clear();
+    claims_mut(&mut snapshot).push(claim_named("db-pb-scaleout"));
+    let cleanup_steps = next_steps(&snapshot, &operation).unwrap();
+    assert!(
+        step_ids(&cleanup_steps) == ["delete db-pb-scaleout", "add db-4"]
+            && cleanup_steps[0].skips_confirmation
+    );
+    operation.begin_step(&cleanup_steps[0], noon());
+    claims_mut(&mut snapshot).pop();
+    assert_eq!(
+        step_ids(&next_steps(&snapshot, &operation).unwrap()),
+        ["add db-4"]
+    );
+
+    scale_state(&mut operation).replicas = 4;
+    assert_eq!(next_steps(&snapshot, &operation).unwrap_err(), "done");
 }
 
 #[test]
 fn a_new_replica_has_to_follow_be_ready_and_take_no_writes() {
-    let mut seen = operated_replication();
-    let operation = on_the_way(&mut seen, 4);
-    at(&mut seen, 4, 4);
-    assert_eq!(next(&seen, &operation).unwrap_err(), "done");
-    let mut open = seen.clone();
-    server_of(&mut open, 3).read_only = false;
-    let closes = next(&open, &operation).unwrap();
-    assert!(ids(&closes) == ["close db-3"] && closes[0].unasked);
-    let mut behind = seen.clone();
-    server_of(&mut behind, 3).channels[0].lag_seconds = Some(7);
+    let mut snapshot = operator_managed_replication();
+    let operation = scale_with_first_step_begun(&mut snapshot, 4);
+    set_replicas(&mut snapshot, 4, 4);
+    assert_eq!(next_steps(&snapshot, &operation).unwrap_err(), "done");
+
+    let mut writable = snapshot.clone();
+    server_report_mut(&mut writable, 3).read_only = false;
+    let steps = next_steps(&writable, &operation).unwrap();
+    assert!(step_ids(&steps) == ["close db-3"] && steps[0].skips_confirmation);
+
+    let mut behind = snapshot.clone();
+    server_report_mut(&mut behind, 3).channels[0].lag_seconds = Some(7);
     assert!(
-        next(&behind, &operation)
+        next_steps(&behind, &operation)
             .unwrap_err()
             .contains("db-3 is 7 s behind")
     );
-    let mut stopped = seen.clone();
-    server_of(&mut stopped, 3).channels[0].sql_running = false;
+
+    let mut stopped = snapshot.clone();
+    server_report_mut(&mut stopped, 3).channels[0].is_sql_thread_running = false;
     assert!(
-        next(&stopped, &operation)
+        next_steps(&stopped, &operation)
             .unwrap_err()
             .contains("does not run on db-3")
     );
-    let mut unready = seen.clone();
+
+    let mut unready = snapshot.clone();
     unready
         .members
         .get_mut(&Ordinal(3))
@@ -214,150 +246,171 @@ fn a_new_replica_has_to_follow_be_ready_and_take_no_writes() {
         .pod
         .as_mut()
         .unwrap()
-        .ready = false;
+        .is_ready = false;
     assert!(
-        next(&unready, &operation)
+        next_steps(&unready, &operation)
             .unwrap_err()
             .contains("db-3 is not Ready")
     );
-    let mut elsewhere = seen.clone();
-    server_of(&mut elsewhere, 3).channels.clear();
-    assert!(next(&elsewhere, &operation).is_err());
-    assert!(operation.confirmed(&seen, &seen).is_ok());
+
+    let mut elsewhere = snapshot.clone();
+    server_report_mut(&mut elsewhere, 3).channels.clear();
+    assert!(next_steps(&elsewhere, &operation).is_err());
+    assert!(operation.verify_two_checks(&snapshot, &snapshot).is_ok());
 }
 
 #[test]
-fn what_closes_the_safe_way_is_a_refusal_that_names_it() {
+fn each_obstacle_to_a_safe_scale_is_named_in_the_refusal() {
     type Change = fn(&mut Snapshot);
     let outwards: [(&str, &str, Change); 13] = [
-        ("MDB776", "bootstrapFrom", |seen| {
-            view_of(seen).spec.seeds_from = None;
+        ("MDB776", "bootstrapFrom", |snapshot| {
+            operator_view_mut(snapshot).spec.replica_bootstrap_backup = None;
         }),
-        ("MDB777", "pvc\", \"prune", |seen| {
-            claims(seen).push(named("data-db-4"));
+        ("MDB777", "pvc\", \"prune", |snapshot| {
+            claims_mut(snapshot).push(claim_named("data-db-4"));
         }),
         (
             "MDB777",
             "\"delete\", \"pvc\", \"db-pb-scaleout\"",
-            |seen| claims(seen).push(named("db-pb-scaleout")),
+            |snapshot| claims_mut(snapshot).push(claim_named("db-pb-scaleout")),
         ),
-        ("MDB777", "physicalbackups.k8s.mariadb.com", |seen| {
-            backups(seen).push(backup("JobComplete"));
+        ("MDB777", "physicalbackups.k8s.mariadb.com", |snapshot| {
+            backups_mut(snapshot).push(scale_out_backup_with("JobComplete"));
         }),
-        ("MDB774", "\"unsuspend\"", |seen| {
-            view_of(seen).spec.suspended = true;
+        ("MDB774", "\"unsuspend\"", |snapshot| {
+            operator_view_mut(snapshot).spec.is_suspended = true;
         }),
-        ("MDB774", "Updated", |seen| {
-            says(seen, "Updated", false, "Updating");
+        ("MDB774", "Updated", |snapshot| {
+            set_condition(snapshot, "Updated", false, "Updating");
         }),
-        ("MDB774", "ScaleOutError", |seen| {
-            says(seen, "ScaledOut", false, "ScaleOutError");
+        ("MDB774", "ScaleOutError", |snapshot| {
+            set_condition(snapshot, "ScaledOut", false, "ScaleOutError");
         }),
-        ("MDB774", "ResizingStorage", |seen| {
-            says(seen, "StorageResized", false, "ResizingStorage");
+        ("MDB774", "ResizingStorage", |snapshot| {
+            set_condition(snapshot, "StorageResized", false, "ResizingStorage");
         }),
-        ("MDB774", "ReplicaRecovering", |seen| {
-            says(seen, "ReplicaRecovered", false, "ReplicaRecovering");
+        ("MDB774", "ReplicaRecovering", |snapshot| {
+            set_condition(snapshot, "ReplicaRecovered", false, "ReplicaRecovering");
         }),
-        ("MDB774", "move from db-0 to db-1", |seen| {
-            view_of(seen).spec.primary_index = Some(Ordinal(1));
+        ("MDB774", "move from db-0 to db-1", |snapshot| {
+            operator_view_mut(snapshot).spec.primary_index = Some(Ordinal(1));
         }),
         (
             "MDB774",
             "ReplicationConfigured of MariaDB db: missing",
-            |seen| {
-                view_of(seen)
+            |snapshot| {
+                operator_view_mut(snapshot)
                     .status
                     .conditions
                     .retain(|condition| condition.name != "ReplicationConfigured");
             },
         ),
-        ("MDB774", "db-2 is not Ready", |seen| {
-            seen.members
+        ("MDB774", "db-2 is not Ready", |snapshot| {
+            snapshot
+                .members
                 .get_mut(&Ordinal(2))
                 .unwrap()
                 .pod
                 .as_mut()
                 .unwrap()
-                .ready = false;
+                .is_ready = false;
         }),
-        ("MDB774", "{\\\"spec\\\":{\\\"replicas\\\":3}}", |seen| {
-            view_of(seen).spec.replicas = 4;
-        }),
+        (
+            "MDB774",
+            "{\\\"spec\\\":{\\\"replicas\\\":3}}",
+            |snapshot| {
+                operator_view_mut(snapshot).spec.replicas = 4;
+            },
+        ),
     ];
-    for (code, words, change) in outwards {
-        let mut seen = operated_replication();
-        change(&mut seen);
-        let refusal = begun(&seen, 5).unwrap_err();
+
+    for (code, expected_text, change) in outwards {
+        let mut snapshot = operator_managed_replication();
+        change(&mut snapshot);
+        let refusal = try_begin_scale(&snapshot, 5).unwrap_err();
         assert!(
-            refusal.starts_with(code) && refusal.contains(words),
-            "{words}: {refusal}"
+            refusal.starts_with(code) && refusal.contains(expected_text),
+            "{expected_text}: {refusal}"
         );
     }
-    let mut unknown = operated_replication();
-    operator_of(&mut unknown).backups =
+
+    let mut unknown = operator_managed_replication();
+    managing_operator_mut(&mut unknown).backups =
         Fact::Unknown(Why::Forbidden("list physicalbackups".to_owned()));
     assert!(
-        begun(&unknown, 4)
+        try_begin_scale(&unknown, 4)
             .unwrap_err()
             .contains("list physicalbackups")
     );
     assert!(
-        begun(&unknown, 2).is_ok(),
+        try_begin_scale(&unknown, 2).is_ok(),
         "removing a replica requires no backup"
     );
+
     assert!(
-        begun(&operated_replication(), 3)
+        try_begin_scale(&operator_managed_replication(), 3)
             .unwrap_err()
             .contains("nothing to do")
     );
     assert!(
-        begun(&operated_replication(), 1)
+        try_begin_scale(&operator_managed_replication(), 1)
             .unwrap_err()
             .starts_with("MDB745")
     );
-    let mut galera = operated_replication();
-    view_of(&mut galera).spec.mode = ClusterMode::Galera;
-    assert!(begun(&galera, 5).unwrap_err().starts_with("MDB745"));
+
+    let mut galera = operator_managed_replication();
+    operator_view_mut(&mut galera).spec.mode = ClusterMode::Galera;
+    assert!(
+        try_begin_scale(&galera, 5)
+            .unwrap_err()
+            .starts_with("MDB745")
+    );
 }
 
 #[test]
 fn a_failed_scale_out_is_cancelled_at_once_and_reported() {
     type Change = fn(&mut Snapshot);
     let fails: [(&str, Change); 4] = [
-        ("ScaleOutError", |seen| {
-            says(seen, "ScaledOut", false, "ScaleOutError");
+        ("ScaleOutError", |snapshot| {
+            set_condition(snapshot, "ScaledOut", false, "ScaleOutError");
         }),
-        ("JobFailed", |seen| backups(seen).push(backup("JobFailed"))),
-        ("Updating", |seen| says(seen, "Updated", false, "Updating")),
-        ("move from db-0 to db-1", |seen| {
-            view_of(seen).spec.primary_index = Some(Ordinal(1));
+        ("JobFailed", |snapshot| {
+            backups_mut(snapshot).push(scale_out_backup_with("JobFailed"));
+        }),
+        ("Updating", |snapshot| {
+            set_condition(snapshot, "Updated", false, "Updating");
+        }),
+        ("move from db-0 to db-1", |snapshot| {
+            operator_view_mut(snapshot).spec.primary_index = Some(Ordinal(1));
         }),
     ];
-    for (words, change) in fails {
-        let mut seen = operated_replication();
-        let mut operation = on_the_way(&mut seen, 5);
-        change(&mut seen);
-        let step = next(&seen, &operation).unwrap().remove(0);
+
+    for (expected_text, change) in fails {
+        let mut snapshot = operator_managed_replication();
+        let mut operation = scale_with_first_step_begun(&mut snapshot, 5);
+        change(&mut snapshot);
+        let step = next_steps(&snapshot, &operation).unwrap().remove(0);
         assert!(
-            step.emergency
-                && step.act
-                    == Action::Replicas {
+            step.is_emergency
+                && step.action
+                    == Action::SetOperatorReplicas {
                         from: 4,
                         to: 3,
-                        failed: Some(failed(&step))
+                        failure_reason: Some(cancel_reason_of(&step))
                     },
             "{step:?}"
         );
-        operation.begin(&step, noon());
-        view_of(&mut seen).spec.replicas = 3;
-        let refusal = next(&seen, &operation).unwrap_err();
+
+        operation.begin_step(&step, noon());
+        operator_view_mut(&mut snapshot).spec.replicas = 3;
+        let refusal = next_steps(&snapshot, &operation).unwrap_err();
         assert!(
-            refusal.starts_with("MDB775") && refusal.contains(words),
+            refusal.starts_with("MDB775") && refusal.contains(expected_text),
             "{refusal}"
         );
-        own(&mut operation).adopts(&seen, &[]);
-        let again = next(&seen, &operation);
+
+        scale_state(&mut operation).adopt_external_changes(&snapshot, &[]);
+        let again = next_steps(&snapshot, &operation);
         assert!(
             again.is_ok() || !again.unwrap_err().starts_with("MDB775"),
             "the user has corrected it before the resume"
@@ -365,11 +418,11 @@ fn a_failed_scale_out_is_cancelled_at_once_and_reported() {
     }
 }
 
-fn failed(step: &Step) -> String {
-    let Action::Replicas {
-        failed: Some(failed),
+fn cancel_reason_of(step: &Step) -> String {
+    let Action::SetOperatorReplicas {
+        failure_reason: Some(failed),
         ..
-    } = &step.act
+    } = &step.action
     else {
         panic!("{step:?}")
     };
@@ -378,38 +431,51 @@ fn failed(step: &Step) -> String {
 
 #[test]
 fn the_conditions_are_checked_again_before_each_replica() {
-    let mut seen = operated_replication();
-    let operation = on_the_way(&mut seen, 5);
-    at(&mut seen, 4, 4);
-    assert_eq!(ids(&next(&seen, &operation).unwrap()), ["add db-4"]);
-    let mut updating = seen.clone();
-    says(&mut updating, "Updated", false, "Updating");
+    let mut snapshot = operator_managed_replication();
+    let operation = scale_with_first_step_begun(&mut snapshot, 5);
+    set_replicas(&mut snapshot, 4, 4);
+    assert_eq!(
+        step_ids(&next_steps(&snapshot, &operation).unwrap()),
+        ["add db-4"]
+    );
+
+    let mut updating = snapshot.clone();
+    set_condition(&mut updating, "Updated", false, "Updating");
     assert!(
-        next(&updating, &operation)
+        next_steps(&updating, &operation)
             .unwrap_err()
             .contains("Updating")
     );
-    let mut stale = seen.clone();
-    claims(&mut stale).push(named("data-db-4"));
-    let refusal = next(&stale, &operation).unwrap_err();
+
+    let mut stale = snapshot.clone();
+    claims_mut(&mut stale).push(claim_named("data-db-4"));
+    let refusal = next_steps(&stale, &operation).unwrap_err();
     assert!(
         refusal.starts_with("MDB777") && refusal.contains("\"abort\""),
         "{refusal}"
     );
-    let mut suspended = seen.clone();
-    view_of(&mut suspended).spec.suspended = true;
+
+    let mut suspended = snapshot.clone();
+    operator_view_mut(&mut suspended).spec.is_suspended = true;
     assert!(
-        next(&suspended, &operation)
+        next_steps(&suspended, &operation)
             .unwrap_err()
             .starts_with("MDB774")
     );
-    let mut other = seen.clone();
-    view_of(&mut other).spec.replicas = 7;
-    assert!(next(&other, &operation).unwrap_err().starts_with("MDB712"));
-    let mut blind = seen;
-    operator_of(&mut blind).view = Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
+
+    let mut other = snapshot.clone();
+    operator_view_mut(&mut other).spec.replicas = 7;
     assert!(
-        next(&blind, &operation)
+        next_steps(&other, &operation)
+            .unwrap_err()
+            .starts_with("MDB712")
+    );
+
+    let mut unreadable = snapshot;
+    managing_operator_mut(&mut unreadable).view =
+        Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
+    assert!(
+        next_steps(&unreadable, &operation)
             .unwrap_err()
             .contains("cannot be read")
     );
@@ -417,95 +483,106 @@ fn the_conditions_are_checked_again_before_each_replica() {
 
 #[test]
 fn replicas_leave_from_the_top_and_never_the_primary() {
-    let mut seen = operated_replication();
-    at(&mut seen, 5, 5);
-    let new = begun(&seen, 2).unwrap().operation();
+    let mut snapshot = operator_managed_replication();
+    set_replicas(&mut snapshot, 5, 5);
+    let new = try_begin_scale(&snapshot, 2).unwrap().into_operation();
     assert_eq!(
-        ids(&next(&seen, &new).unwrap()),
+        step_ids(&next_steps(&snapshot, &new).unwrap()),
         ["remove db-4", "remove db-3", "remove db-2"]
     );
-    let operation = on_the_way(&mut seen, 3);
+
+    let operation = scale_with_first_step_begun(&mut snapshot, 3);
     assert!(
-        next(&seen, &operation)
+        next_steps(&snapshot, &operation)
             .unwrap_err()
             .contains("has not removed the replica yet")
     );
-    at(&mut seen, 4, 4);
-    assert_eq!(ids(&next(&seen, &operation).unwrap()), ["remove db-3"]);
-    let mut wanted = operated_replication();
+    set_replicas(&mut snapshot, 4, 4);
+    assert_eq!(
+        step_ids(&next_steps(&snapshot, &operation).unwrap()),
+        ["remove db-3"]
+    );
+
+    let mut wanted = operator_managed_replication();
     (
-        view_of(&mut wanted).spec.primary_index,
-        view_of(&mut wanted).status.current_primary_index,
+        operator_view_mut(&mut wanted).spec.primary_index,
+        operator_view_mut(&mut wanted).status.current_primary_index,
     ) = (Some(Ordinal(2)), Some(Ordinal(2)));
-    let refusal = begun(&wanted, 2).unwrap_err();
+    let refusal = try_begin_scale(&wanted, 2).unwrap_err();
     assert!(
         refusal.starts_with("MDB754") && refusal.contains("podIndex"),
         "{refusal}"
     );
-    let mut frozen = operated_replication();
-    view_of(&mut frozen).spec.update_strategy = Some("Never".to_owned());
-    assert!(begun(&frozen, 2).unwrap_err().contains("Never"));
+
+    let mut frozen = operator_managed_replication();
+    operator_view_mut(&mut frozen).spec.update_strategy = Some("Never".to_owned());
+    assert!(try_begin_scale(&frozen, 2).unwrap_err().contains("Never"));
     assert!(
-        begun(&frozen, 4).is_ok(),
+        try_begin_scale(&frozen, 4).is_ok(),
         "the operator scales out all the same"
     );
 }
 
 #[test]
 fn an_aborted_scale_out_is_reverted_completely() {
-    let mut seen = operated_replication();
-    let mut operation = on_the_way(&mut seen, 5);
-    operation.aborting = true;
-    says(&mut seen, "ScaledOut", false, "ScalingOut");
-    let off = next(&seen, &operation).unwrap();
+    let mut snapshot = operator_managed_replication();
+    let mut operation = scale_with_first_step_begun(&mut snapshot, 5);
+    operation.is_aborting = true;
+    set_condition(&mut snapshot, "ScaledOut", false, "ScalingOut");
+    let cancel_steps = next_steps(&snapshot, &operation).unwrap();
     assert_eq!(
-        (ids(&off), &off[0].act),
+        (step_ids(&cancel_steps), &cancel_steps[0].action),
         (
             vec!["settle at 3 replicas"],
-            &Action::Replicas {
+            &Action::SetOperatorReplicas {
                 from: 4,
                 to: 3,
-                failed: None
+                failure_reason: None
             }
         )
     );
-    operation.begin(&off[0], noon());
-    view_of(&mut seen).spec.replicas = 3;
+
+    operation.begin_step(&cancel_steps[0], noon());
+    operator_view_mut(&mut snapshot).spec.replicas = 3;
     assert!(
-        next(&seen, &operation)
+        next_steps(&snapshot, &operation)
             .unwrap_err()
             .contains("has not cancelled the scale-out yet")
     );
-    says(&mut seen, "ScaledOut", true, "ScaledOut");
-    claims(&mut seen).push(named("db-pb-scaleout"));
+
+    set_condition(&mut snapshot, "ScaledOut", true, "ScaledOut");
+    claims_mut(&mut snapshot).push(claim_named("db-pb-scaleout"));
     assert_eq!(
-        ids(&next(&seen, &operation).unwrap()),
+        step_ids(&next_steps(&snapshot, &operation).unwrap()),
         ["delete db-pb-scaleout"]
     );
-    claims(&mut seen).pop();
-    assert_eq!(next(&seen, &operation).unwrap_err(), "done");
 
-    let mut seen = operated_replication();
-    let mut operation = on_the_way(&mut seen, 5);
-    at(&mut seen, 4, 4);
-    operation.aborting = true;
-    // Whether it has ever replicated or not.
-    crate::model::testing::silence(&mut seen, 3);
-    let back = next(&seen, &operation).unwrap();
-    assert_eq!(ids(&back), ["remove db-3 again"]);
-    operation.begin(&back[0], noon());
-    view_of(&mut seen).spec.replicas = 3;
+    claims_mut(&mut snapshot).pop();
+    assert_eq!(next_steps(&snapshot, &operation).unwrap_err(), "done");
+
+    let mut snapshot = operator_managed_replication();
+    let mut operation = scale_with_first_step_begun(&mut snapshot, 5);
+    set_replicas(&mut snapshot, 4, 4);
+    operation.is_aborting = true;
+    // It does not matter whether the new replica has ever replicated.
+    crate::model::testing::make_unresponsive(&mut snapshot, 3);
+    let removal_steps = next_steps(&snapshot, &operation).unwrap();
+    assert_eq!(step_ids(&removal_steps), ["remove db-3 again"]);
+
+    operation.begin_step(&removal_steps[0], noon());
+    operator_view_mut(&mut snapshot).spec.replicas = 3;
     assert!(
-        next(&seen, &operation)
+        next_steps(&snapshot, &operation)
             .unwrap_err()
             .contains("has not removed the replica yet"),
         "it is not told otherwise"
     );
-    at(&mut seen, 3, 3);
-    assert_eq!(next(&seen, &operation).unwrap_err(), "done");
-    view_of(&mut seen).spec.replicas = 6;
+
+    set_replicas(&mut snapshot, 3, 3);
+    assert_eq!(next_steps(&snapshot, &operation).unwrap_err(), "done");
+    operator_view_mut(&mut snapshot).spec.replicas = 6;
     assert_eq!(
-        next(&seen, &operation).unwrap_err(),
+        next_steps(&snapshot, &operation).unwrap_err(),
         "done",
         "another client has set it"
     );
@@ -513,51 +590,60 @@ fn an_aborted_scale_out_is_reverted_completely() {
 
 #[test]
 fn a_scale_in_ends_where_it_is() {
-    let mut seen = operated_replication();
-    at(&mut seen, 5, 5);
-    let mut operation = on_the_way(&mut seen, 3);
-    operation.aborting = true;
+    let mut snapshot = operator_managed_replication();
+    set_replicas(&mut snapshot, 5, 5);
+    let mut operation = scale_with_first_step_begun(&mut snapshot, 3);
+    operation.is_aborting = true;
     assert_eq!(
-        ids(&next(&seen, &operation).unwrap()),
+        step_ids(&next_steps(&snapshot, &operation).unwrap()),
         ["settle at 5 replicas"],
         "the operator had not applied it"
     );
-    at(&mut seen, 4, 4);
-    assert_eq!(next(&seen, &operation).unwrap_err(), "done");
+
+    set_replicas(&mut snapshot, 4, 4);
+    assert_eq!(next_steps(&snapshot, &operation).unwrap_err(), "done");
 }
 
 #[test]
-fn what_is_not_waited_for_any_more_is_not_left_to_happen() {
-    let mut seen = operated_replication();
-    let operation = on_the_way(&mut seen, 4);
-    let step = operation.settled(&seen).unwrap();
+fn a_timeout_cancels_what_the_operator_has_not_applied() {
+    let mut snapshot = operator_managed_replication();
+    let operation = scale_with_first_step_begun(&mut snapshot, 4);
+    let step = operation.revert_after_timeout(&snapshot).unwrap();
     assert_eq!(
-        step.act,
-        Action::Replicas {
+        step.action,
+        Action::SetOperatorReplicas {
             from: 4,
             to: 3,
-            failed: None
+            failure_reason: None
         }
     );
-    at(&mut seen, 4, 4);
-    assert_eq!(operation.settled(&seen), None);
-    seen.members
+
+    set_replicas(&mut snapshot, 4, 4);
+    assert_eq!(operation.revert_after_timeout(&snapshot), None);
+
+    snapshot
+        .members
         .get_mut(&Ordinal(3))
         .unwrap()
         .pod
         .as_mut()
         .unwrap()
-        .unscheduled = Some("no room".to_owned());
-    let step = operation.settled(&seen).unwrap();
+        .unscheduled_reason = Some("no room".to_owned());
+    let step = operation.revert_after_timeout(&snapshot).unwrap();
     assert_eq!(
-        step.act,
-        Action::Replicas {
+        step.action,
+        Action::SetOperatorReplicas {
             from: 4,
             to: 3,
-            failed: None
+            failure_reason: None
         },
         "it may find a node hours later"
     );
-    at(&mut seen, 7, 3);
-    assert_eq!(operation.settled(&seen), None, "another client has set it");
+
+    set_replicas(&mut snapshot, 7, 3);
+    assert_eq!(
+        operation.revert_after_timeout(&snapshot),
+        None,
+        "another client has set it"
+    );
 }

@@ -2,17 +2,17 @@
 
 use super::*;
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::action::Action;
-use crate::model::kubernetes::{Event, Handler, Probe};
-use crate::model::testing::member;
+use crate::decide::operation::plan::action::Action;
+use crate::model::kubernetes::{Event, Probe, ProbeHandler};
+use crate::model::testing::running_member;
 
 fn with_liveness_probe(command: &str) -> Snapshot {
     let mut snapshot = healthy_galera();
     snapshot.objects.stateful_set.layout.liveness_probe = Some(Probe {
-        initial_delay: 25,
-        period: 5,
-        failures: 3,
-        handler: Handler::Exec(command.to_owned()),
+        initial_delay_seconds: 25,
+        period_seconds: 5,
+        failure_threshold: 3,
+        handler: ProbeHandler::Exec(command.to_owned()),
     });
     snapshot
 }
@@ -21,46 +21,46 @@ fn with_liveness_probe(command: &str) -> Snapshot {
 fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
     snapshot.members.retain(|ordinal, _| ordinal.0 < members);
     snapshot.objects.stateful_set.replicas = members;
-    claims(&mut snapshot).truncate(members as usize);
+    claims_mut(&mut snapshot).truncate(members as usize);
     for ordinal in 0..members {
-        galera_of(&mut snapshot, ordinal)
+        galera_state_mut(&mut snapshot, ordinal)
             .view
             .truncate(members as usize);
     }
-    let new = begun(&to(members + 1), &snapshot).unwrap();
-    let step = plan(&snapshot, &new).unwrap().steps.remove(0);
-    let mut operation = new.operation();
-    operation.begin(&step, noon());
+    let new = try_begin_scale(&scale_to(members + 1), &snapshot).unwrap();
+    let step = next_plan(&snapshot, &new).unwrap().steps.remove(0);
+    let mut operation = new.into_operation();
+    operation.begin_step(&step, noon());
 
-    let mut joiner = member(members, server_of(&mut healthy_galera(), 2).clone());
+    let mut joiner = running_member(members, server_report_mut(&mut healthy_galera(), 2).clone());
     joiner.server = Fact::Unknown(Why::NotRunning("it receives an SST".to_owned()));
-    joiner.pod.as_mut().unwrap().ready = false;
+    joiner.pod.as_mut().unwrap().is_ready = false;
     snapshot.members.insert(Ordinal(members), joiner);
     snapshot.objects.stateful_set.replicas += 1;
 
-    let mut row = galera_of(&mut snapshot, 0).view[0].clone();
+    let mut row = galera_state_mut(&mut snapshot, 0).view[0].clone();
     (row.uuid, row.name) = (Uuid::from_u128(77), format!("db-{members}"));
     for ordinal in 0..members {
-        let galera = galera_of(&mut snapshot, ordinal);
+        let galera = galera_state_mut(&mut snapshot, ordinal);
         galera.view.push(row.clone());
         galera.status.cluster_weight = Some(members + 1);
         galera
             .options
             .insert("pc.weight".to_owned(), "1".to_owned());
     }
-    galera_of(&mut snapshot, 0).status.local_state = LocalState::DonorDesynced;
+    galera_state_mut(&mut snapshot, 0).status.local_state = LocalState::DonorDesynced;
     (snapshot, operation)
 }
 
 /// Begins the first step of the abort, and returns its action.
 fn begin_abort_step(snapshot: &Snapshot, operation: &mut Operation) -> Action {
-    operation.aborting = true;
-    let decision = undo(snapshot, operation);
-    let Decision::Go(plan) = &decision else {
+    operation.is_aborting = true;
+    let decision = plan_operation_abort(snapshot, operation);
+    let Decision::Proceed(plan) = &decision else {
         panic!("{decision:?}")
     };
-    operation.begin(&plan.steps[0], noon());
-    plan.steps[0].act.clone()
+    operation.begin_step(&plan.steps[0], noon());
+    plan.steps[0].action.clone()
 }
 
 #[test]
@@ -70,9 +70,12 @@ fn the_plan_warns_of_a_probe_that_does_not_expect_an_sst() {
         ("test -e sst_in_progress || ping", false),
     ] {
         let snapshot = with_liveness_probe(command);
-        let notes = plan(&snapshot, &begun(&to(4), &snapshot).unwrap())
-            .unwrap()
-            .notes;
+        let notes = next_plan(
+            &snapshot,
+            &try_begin_scale(&scale_to(4), &snapshot).unwrap(),
+        )
+        .unwrap()
+        .notes;
         let warning = notes.iter().find(|note| note.contains("liveness probe"));
         assert_eq!(
             warning.is_some_and(|note| note.contains("40 s")),
@@ -85,15 +88,20 @@ fn the_plan_warns_of_a_probe_that_does_not_expect_an_sst() {
 #[test]
 fn a_kill_by_the_probe_ends_the_wait() {
     let (mut snapshot, operation) = during_sst(with_liveness_probe("mariadb-admin status"), 3);
-    let container = snapshot.objects.stateful_set.layout.container.clone();
+    let container = snapshot
+        .objects
+        .stateful_set
+        .layout
+        .server_container
+        .clone();
     snapshot.objects.events = Fact::Known(vec![Event {
         object: "Pod/db-3".to_owned(),
         reason: "Killing".to_owned(),
         message: format!("Container {container} failed liveness probe, will be restarted"),
         count: 1,
-        last: Some(snapshot.taken),
+        last_seen_at: Some(snapshot.taken_at),
     }]);
-    let of_an_earlier_pod = operation.next(&snapshot);
+    let of_an_earlier_pod = operation.decide_next(&snapshot);
     assert!(
         matches!(of_an_earlier_pod, Ok(Decision::Wait { .. })),
         "{of_an_earlier_pod:?}"
@@ -106,17 +114,17 @@ fn a_kill_by_the_probe_ends_the_wait() {
         .pod
         .as_mut()
         .unwrap();
-    pod.containers[0].restarts = 1;
-    let decision = operation.next(&snapshot);
+    pod.containers[0].restart_count = 1;
+    let decision = operation.decide_next(&snapshot);
     let Ok(Decision::Refuse(refusal)) = &decision else {
         panic!("{decision:?}")
     };
     assert!(refusal.summary.contains("liveness probe"), "{refusal:?}");
     assert_eq!(
-        refusal.by_hand[0],
+        refusal.suggested_commands[0],
         NextCommand::plugin("operation abort db")
     );
-    assert!(format!("{:?}", refusal.by_hand[1]).contains("initialDelaySeconds"));
+    assert!(format!("{:?}", refusal.suggested_commands[1]).contains("initialDelaySeconds"));
 }
 
 #[test]
@@ -124,7 +132,7 @@ fn an_abort_removes_the_joiner_without_waiting_for_its_sst() {
     let (mut snapshot, mut operation) = during_sst(healthy_galera(), 2);
 
     let action = begin_abort_step(&snapshot, &mut operation);
-    assert_eq!(action.range().map(|(_, to)| to.replicas), Some(2));
+    assert_eq!(action.range_change().map(|(_, to)| to.replicas), Some(2));
 
     snapshot.objects.stateful_set.replicas = 2;
     let ordinals = vec![Ordinal(2)];
@@ -137,35 +145,38 @@ fn an_abort_removes_the_joiner_without_waiting_for_its_sst() {
 #[test]
 fn an_abort_waits_while_another_member_is_not_synced() {
     let (mut snapshot, mut operation) = during_sst(healthy_galera(), 3);
-    galera_of(&mut snapshot, 1).status.local_state = LocalState::Joining;
-    operation.aborting = true;
+    galera_state_mut(&mut snapshot, 1).status.local_state = LocalState::Joining;
+    operation.is_aborting = true;
 
-    assert!(matches!(undo(&snapshot, &operation), Decision::Wait { .. }));
+    assert!(matches!(
+        plan_operation_abort(&snapshot, &operation),
+        Decision::Wait { .. }
+    ));
 }
 
 #[test]
 fn a_single_member_outweighs_the_joiner_while_that_is_removed() {
     let (mut snapshot, mut operation) = during_sst(healthy_galera(), 1);
-    let set_weight = |weight| Action::SetWeight {
+    let set_weight = |weight| Action::SetQuorumWeight {
         ordinal: Ordinal(0),
         weight,
     };
     assert_eq!(begin_abort_step(&snapshot, &mut operation), set_weight(3));
 
-    let galera = galera_of(&mut snapshot, 0);
+    let galera = galera_state_mut(&mut snapshot, 0);
     galera
         .options
         .insert("pc.weight".to_owned(), "3".to_owned());
     galera.status.cluster_weight = Some(4);
     assert!(
         begin_abort_step(&snapshot, &mut operation)
-            .range()
+            .range_change()
             .is_some()
     );
 
     snapshot.objects.stateful_set.replicas = 1;
     snapshot.members.remove(&Ordinal(1));
-    let galera = galera_of(&mut snapshot, 0);
+    let galera = galera_state_mut(&mut snapshot, 0);
     galera.view.truncate(1);
     galera.status.local_state = LocalState::Synced;
     assert_eq!(begin_abort_step(&snapshot, &mut operation), set_weight(1));

@@ -2,15 +2,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::{begun, claims, ids, operation_of, plan, to, with, with_stale};
-use crate::decide::operation::abort::forward;
-use crate::decide::operation::action::Action;
-use crate::decide::operation::decide;
-use crate::decide::operation::journal::Operation;
-use crate::decide::operation::plan::{Decision, Loss, Step};
+use super::{
+    aborting_after, claims_mut, next_plan, scale_to, scale_to_five_with, step_ids, try_begin_scale,
+    with_leftover_volumes,
+};
+use crate::decide::operation::decide_operation;
+use crate::decide::operation::lifecycle::abort::drop_unavailable_commands;
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Decision, LossToken, Step};
+use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::scale::Scale;
-use crate::decide::operation::scale::Volumes;
-use crate::decide::operation::scale::stale::{MemberStates, VolumeComparison, delete, judge};
+use crate::decide::operation::scale::galera_volumes::{
+    MemberStates, VolumeComparison, compare_volume, delete_claim_step,
+};
 use crate::decide::recover::elect_at_rest;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::Fact;
@@ -18,48 +23,59 @@ use crate::model::grastate::Grastate;
 use crate::model::gvwstate::Gvwstate;
 use crate::model::kubernetes::Mount;
 use crate::model::names::Ordinal;
-use crate::model::position::Position;
-use crate::model::recovered::{Recovered, RecoveredBy};
+use crate::model::position::GaleraPosition;
+use crate::model::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{disk, galera_of, healthy_galera, noon};
+use crate::model::testing::{galera_state_mut, healthy_galera, noon, running_server_disk};
 
 #[test]
-fn volumes_that_lie_there_are_read_before_anything_starts_on_them() {
-    let seen = with_stale(healthy_galera());
-    assert!(begun(&to(5), &seen).unwrap_err().starts_with("MDB751"));
+fn leftover_volumes_are_read_before_anything_starts_on_them() {
+    let snapshot = with_leftover_volumes(healthy_galera());
     assert!(
-        begun(&to(2), &seen).is_ok(),
+        try_begin_scale(&scale_to(5), &snapshot)
+            .unwrap_err()
+            .starts_with("MDB751")
+    );
+    assert!(
+        try_begin_scale(&scale_to(2), &snapshot).is_ok(),
         "no new member would start on them"
     );
-    let mut some = with_stale(healthy_galera());
-    let set = &mut some.objects.stateful_set;
+
+    let mut partial = with_leftover_volumes(healthy_galera());
+    let set = &mut partial.objects.stateful_set;
     set.claim_templates.push("binlog".to_owned());
     assert!(
-        begun(&with(Volumes::Reuse), &some).is_ok(),
+        try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Reuse), &partial).is_ok(),
         "the server does not use it"
     );
-    let set = &mut some.objects.stateful_set;
+
+    let set = &mut partial.objects.stateful_set;
     set.layout.mounts.push(Mount {
         volume: "binlog".to_owned(),
         path: "/logs".to_owned(),
         ..set.layout.mounts[0].clone()
     });
     assert!(
-        begun(&with(Volumes::Reuse), &some)
+        try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Reuse), &partial)
             .unwrap_err()
             .starts_with("MDB751"),
         "they cannot be mounted"
     );
-    let mut unbound = with_stale(healthy_galera());
-    claims(&mut unbound)
+
+    let mut unbound = with_leftover_volumes(healthy_galera());
+    claims_mut(&mut unbound)
         .iter_mut()
         .skip(3)
-        .for_each(|claim| claim.volume = None);
-    assert!(begun(&to(5), &unbound).is_ok(), "there is no volume yet");
+        .for_each(|claim| claim.volume_name = None);
+    assert!(
+        try_begin_scale(&scale_to(5), &unbound).is_ok(),
+        "there is no volume yet"
+    );
 
-    let mut memo = begun(&with(Volumes::Reuse), &seen).unwrap();
+    let mut new_scale =
+        try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Reuse), &snapshot).unwrap();
     assert_eq!(
-        ids(&plan(&seen, &memo).unwrap()),
+        step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
         [
             "read the state files",
             "recover positions",
@@ -67,42 +83,56 @@ fn volumes_that_lie_there_are_read_before_anything_starts_on_them() {
             "start db-4"
         ]
     );
-    let history = galera_of(&mut seen.clone(), 0).status.cluster_state_uuid;
+
+    let state_uuid = galera_state_mut(&mut snapshot.clone(), 0)
+        .status
+        .cluster_state_uuid;
     for ordinal in [3, 4] {
-        memo.recovery
-            .files
-            .insert(Ordinal(ordinal), stopped_at(history, Some(1)));
+        new_scale
+            .recovery
+            .data_directories
+            .insert(Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1)));
     }
     assert_eq!(
-        ids(&plan(&seen, &memo).unwrap()),
+        step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
         ["start db-3", "start db-4"]
     );
+
     // The PVC that exists now was not read.
-    let mut other = seen.clone();
-    claims(&mut other)[3].uid = "another".to_owned();
-    assert!(plan(&other, &memo).unwrap_err().starts_with("MDB751"));
+    let mut other = snapshot.clone();
+    claims_mut(&mut other)[3].uid = "another".to_owned();
+    assert!(
+        next_plan(&other, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB751")
+    );
+
     // The position of a server that was killed is known only after a recovery.
-    memo.recovery
-        .files
-        .insert(Ordinal(4), stopped_at(history, None));
+    new_scale
+        .recovery
+        .data_directories
+        .insert(Ordinal(4), disk_stopped_at(state_uuid, None));
     assert_eq!(
-        ids(&plan(&seen, &memo).unwrap()),
+        step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
         ["recover positions", "start db-3", "start db-4"]
     );
 }
 
 #[test]
 fn volumes_are_deleted_only_when_they_hold_nothing_more() {
-    let seen = with_stale(healthy_galera());
-    let history = galera_of(&mut seen.clone(), 0).status.cluster_state_uuid;
-    let mut memo = begun(&with(Volumes::Prune), &seen).unwrap();
-    memo.recovery.files = [3, 4]
-        .map(|ordinal| (Ordinal(ordinal), stopped_at(history, Some(1))))
+    let snapshot = with_leftover_volumes(healthy_galera());
+    let state_uuid = galera_state_mut(&mut snapshot.clone(), 0)
+        .status
+        .cluster_state_uuid;
+    let mut new_scale =
+        try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
+    new_scale.recovery.data_directories = [3, 4]
+        .map(|ordinal| (Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1))))
         .into_iter()
         .collect::<BTreeMap<_, _>>();
-    let first = plan(&seen, &memo).unwrap();
+    let first = next_plan(&snapshot, &new_scale).unwrap();
     assert_eq!(
-        ids(&first),
+        step_ids(&first),
         [
             "delete data-db-3",
             "delete data-db-4",
@@ -111,42 +141,61 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         ]
     );
     assert!(
-        first.steps[0].no_return
-            && matches!(&first.steps[0].act, Action::DeleteClaim { uid, .. } if uid == "uid-3")
+        first.steps[0].is_irreversible
+            && matches!(&first.steps[0].action, Action::DeletePvc { uid, .. } if uid == "uid-3")
     );
-    let mut going = seen.clone();
-    claims(&mut going)[3].deletion = Some(noon());
+
+    let mut deleting = snapshot.clone();
+    claims_mut(&mut deleting)[3].deletion_timestamp = Some(noon());
     assert_eq!(
-        plan(&going, &memo),
+        next_plan(&deleting, &new_scale),
         Err("PVC data-db-3 is being deleted".to_owned())
     );
 
     let foreign = Uuid::from_u128(9);
-    memo.recovery
-        .files
-        .insert(Ordinal(4), stopped_at(foreign, Some(7)));
-    let words = format!("db-4:{foreign}:7");
-    assert!(plan(&seen, &memo).unwrap_err().starts_with("MDB752"));
-    memo.scale().accepted = Some(Loss("db-4:of-another-time".to_owned()));
-    assert!(plan(&seen, &memo).unwrap_err().starts_with("MDB752"));
-    memo.scale().accepted = Some(Loss(words.clone()));
-    assert_eq!(plan(&seen, &memo).unwrap().losses, [Loss(words)]);
-    memo.scale().volumes = Volumes::Reuse;
+    new_scale
+        .recovery
+        .data_directories
+        .insert(Ordinal(4), disk_stopped_at(foreign, Some(7)));
+    let accepted_text = format!("db-4:{foreign}:7");
     assert!(
-        plan(&seen, &memo).unwrap_err().starts_with("MDB752"),
+        next_plan(&snapshot, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB752")
+    );
+    new_scale.scale().accepted_loss = Some(LossToken("db-4:of-another-time".to_owned()));
+    assert!(
+        next_plan(&snapshot, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB752")
+    );
+    new_scale.scale().accepted_loss = Some(LossToken(accepted_text.clone()));
+    assert_eq!(
+        next_plan(&snapshot, &new_scale).unwrap().losses,
+        [LossToken(accepted_text)]
+    );
+    new_scale.scale().existing_volumes = ExistingVolumePolicy::Reuse;
+    assert!(
+        next_plan(&snapshot, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB752"),
         "a copy would erase it"
     );
 
-    // The history is the same, but the rows may differ: a server on this volume would join as if they were the same.
-    let mut last = stopped_at(history, Some(1));
-    last.grastate = StateFile::Parsed(Grastate {
+    // The history is the same, but the rows may differ: a server on this volume would join as if
+    // they were the same.
+    let mut last_of_component = disk_stopped_at(state_uuid, Some(1));
+    last_of_component.grastate = StateFile::Parsed(Grastate {
         version: None,
-        uuid: history,
+        uuid: state_uuid,
         seqno: Some(1),
         safe_to_bootstrap: Some(true),
     });
-    memo.recovery.files.insert(Ordinal(4), last);
-    let refused = plan(&seen, &memo).unwrap_err();
+    new_scale
+        .recovery
+        .data_directories
+        .insert(Ordinal(4), last_of_component);
+    let refused = next_plan(&snapshot, &new_scale).unwrap_err();
     assert!(
         refused.starts_with("MDB752")
             && refused.contains("on the volume of db-4 was alone in a primary component"),
@@ -156,30 +205,36 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         refused.contains("that of db-3, at") && refused.contains("may have been with it"),
         "{refused}"
     );
-    memo.scale().volumes = Volumes::Prune;
+
+    new_scale.scale().existing_volumes = ExistingVolumePolicy::Prune;
     assert!(
-        plan(&seen, &memo).unwrap_err().starts_with("MDB752"),
+        next_plan(&snapshot, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB752"),
         "another loss was accepted"
     );
-    memo.scale().accepted = Some(Loss(format!("db-4:{history}:1")));
+    new_scale.scale().accepted_loss = Some(LossToken(format!("db-4:{state_uuid}:1")));
     assert!(
-        plan(&seen, &memo).unwrap_err().starts_with("MDB752"),
+        next_plan(&snapshot, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB752"),
         "that of its companion was not"
     );
-    let words = format!("db-3:{history}:1,db-4:{history}:1");
-    memo.scale().accepted = Some(Loss(words.clone()));
-    let losses = words
+    let accepted_text = format!("db-3:{state_uuid}:1,db-4:{state_uuid}:1");
+    new_scale.scale().accepted_loss = Some(LossToken(accepted_text.clone()));
+    let losses = accepted_text
         .split(',')
-        .map(|words| Loss(words.to_owned()))
+        .map(|accepted_text| LossToken(accepted_text.to_owned()))
         .collect::<Vec<_>>();
-    assert_eq!(plan(&seen, &memo).unwrap().losses, losses);
+    assert_eq!(next_plan(&snapshot, &new_scale).unwrap().losses, losses);
 
-    memo.recovery
-        .files
-        .insert(Ordinal(4), stopped_at(history, Some(u64::MAX - 1)));
-    for volumes in [Volumes::Reuse, Volumes::Prune] {
-        memo.scale().volumes = volumes;
-        let refused = plan(&seen, &memo).unwrap_err();
+    new_scale
+        .recovery
+        .data_directories
+        .insert(Ordinal(4), disk_stopped_at(state_uuid, Some(u64::MAX - 1)));
+    for volumes in [ExistingVolumePolicy::Reuse, ExistingVolumePolicy::Prune] {
+        new_scale.scale().existing_volumes = volumes;
+        let refused = next_plan(&snapshot, &new_scale).unwrap_err();
         assert!(
             refused.starts_with("MDB753") && refused.contains("only on the volume of db-4"),
             "{refused}"
@@ -190,84 +245,119 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
 /// Another client has scaled the StatefulSet out and in again while no command ran this operation.
 #[test]
 fn a_resumed_operation_reads_the_volumes_that_are_new_since_it_began() {
-    let seen = with_stale(healthy_galera());
-    for volumes in [Volumes::Reuse, Volumes::Prune] {
-        let mut memo = begun(&with(volumes), &seen).unwrap();
-        let mut other = seen.clone();
-        claims(&mut other)[4].uid = "another".to_owned();
-        assert!(plan(&other, &memo).unwrap_err().starts_with("MDB751"));
-        let scale = memo.scale();
+    let snapshot = with_leftover_volumes(healthy_galera());
+    for volumes in [ExistingVolumePolicy::Reuse, ExistingVolumePolicy::Prune] {
+        let mut new_scale = try_begin_scale(&scale_to_five_with(volumes), &snapshot).unwrap();
+        let mut other = snapshot.clone();
+        claims_mut(&mut other)[4].uid = "another".to_owned();
         assert!(
-            !scale.adopt(&other, &[Ordinal(4)].into()),
+            next_plan(&other, &new_scale)
+                .unwrap_err()
+                .starts_with("MDB751")
+        );
+
+        let scale = new_scale.scale();
+        assert!(
+            !scale.adopt_new_claims(&other, &[Ordinal(4)].into()),
             "this operation has made it"
         );
-        let mut reached = Scale {
-            reached: 5,
+        let mut already_used = Scale {
+            highest_end: 5,
             ..scale.clone()
         };
         assert!(
-            !reached.adopt(&other, &BTreeSet::new()),
+            !already_used.adopt_new_claims(&other, &BTreeSet::new()),
             "its servers have run there"
         );
-        assert!(scale.adopt(&other, &BTreeSet::new()) && !scale.adopt(&other, &BTreeSet::new()));
+        assert!(
+            scale.adopt_new_claims(&other, &BTreeSet::new())
+                && !scale.adopt_new_claims(&other, &BTreeSet::new())
+        );
         assert_eq!(
-            ids(&plan(&other, &memo).unwrap())[..2],
+            step_ids(&next_plan(&other, &new_scale).unwrap())[..2],
             ["read the state files", "recover positions"]
         );
     }
-    // No flag says what becomes of them.
-    let mut memo = begun(&to(5), &healthy_galera()).unwrap();
-    assert!(!memo.scale().adopt(&seen, &BTreeSet::new()));
-    assert!(plan(&seen, &memo).unwrap_err().starts_with("MDB751"));
+
+    // Without a flag, nothing says what becomes of the volumes.
+    let mut new_scale = try_begin_scale(&scale_to(5), &healthy_galera()).unwrap();
+    assert!(
+        !new_scale
+            .scale()
+            .adopt_new_claims(&snapshot, &BTreeSet::new())
+    );
+    assert!(
+        next_plan(&snapshot, &new_scale)
+            .unwrap_err()
+            .starts_with("MDB751")
+    );
 }
 
 /// An abort that would be refused is not printed, nor commands that require it.
 #[test]
 fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
-    let mut seen = with_stale(healthy_galera());
-    let mut memo = begun(&with(Volumes::Prune), &seen).unwrap();
+    let mut snapshot = with_leftover_volumes(healthy_galera());
+    let mut new_scale =
+        try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
     for ordinal in [3, 4] {
-        memo.recovery
-            .files
-            .insert(Ordinal(ordinal), stopped_at(Uuid::from_u128(9), Some(7)));
+        new_scale.recovery.data_directories.insert(
+            Ordinal(ordinal),
+            disk_stopped_at(Uuid::from_u128(9), Some(7)),
+        );
     }
-    let keep = Step::new("keep the volumes", "", Action::WhenScaled { delete: false });
+
+    let keep = Step::new(
+        "keep the volumes",
+        "",
+        Action::SetWhenScaled {
+            deletes_pvcs: false,
+        },
+    );
     let mut operation = Operation {
-        aborting: false,
-        ..operation_of(memo, &keep)
+        is_aborting: false,
+        ..aborting_after(new_scale, &keep)
     };
-    let named = |seen: &Snapshot, operation: &Operation| match decide(
+    let suggested_commands = |snapshot: &Snapshot, operation: &Operation| match decide_operation(
         operation.goal,
         &operation.task,
-        seen,
+        snapshot,
         &operation.memo,
     ) {
         Ok(Decision::Refuse(refusal)) => {
-            let commands = format!("{:?}", forward(seen, operation, refusal).by_hand);
+            let commands = format!(
+                "{:?}",
+                drop_unavailable_commands(snapshot, operation, refusal).suggested_commands
+            );
             commands.replace(r#""abort", "db", "--give-up""#, "(give up)")
         }
         other => panic!("{other:?}"),
     };
-    let before = named(&seen, &operation);
+
+    let before = suggested_commands(&snapshot, &operation);
     assert!(
         before.contains("\"abort\"") && before.contains("--accept-data-loss"),
         "{before}"
     );
-    operation.begin(&delete(&claims(&mut seen)[3].clone()), noon());
-    let after = named(&seen, &operation);
+
+    operation.begin_step(
+        &delete_claim_step(&claims_mut(&mut snapshot)[3].clone()),
+        noon(),
+    );
+    let after = suggested_commands(&snapshot, &operation);
     assert!(
         after.contains("\"resume\"") && !after.contains("\"abort\"") && !after.contains("--accept"),
         "{after}"
     );
-    claims(&mut seen)[4].uid = "another".to_owned();
-    let another = named(&seen, &operation);
+
+    claims_mut(&mut snapshot)[4].uid = "another".to_owned();
+    let another = suggested_commands(&snapshot, &operation);
     assert!(
         another.contains("\"resume\"") && !another.contains("\"abort\""),
         "{another}"
     );
 }
 
-fn stopped_at(uuid: Uuid, seqno: Option<u64>) -> Disk {
+fn disk_stopped_at(uuid: Uuid, seqno: Option<u64>) -> Disk {
     let state = Grastate {
         version: None,
         uuid,
@@ -276,207 +366,209 @@ fn stopped_at(uuid: Uuid, seqno: Option<u64>) -> Disk {
     };
     Disk {
         grastate: StateFile::Parsed(state),
-        ..disk(None)
+        ..running_server_disk(None)
     }
 }
 
 #[test]
 fn a_data_directory_is_judged_by_history_and_position() {
-    let seen = healthy_galera();
-    let history = Uuid::from_u128(1);
-    let mut donor = galera_of(&mut seen.clone(), 0).status.clone();
+    let snapshot = healthy_galera();
+    let state_uuid = Uuid::from_u128(1);
+    let mut donor = galera_state_mut(&mut snapshot.clone(), 0).status.clone();
     (
         donor.local_state_uuid,
         donor.last_committed,
         donor.cached_downto,
-    ) = (history, Some(90), Some(50));
-    let group = MemberStates {
-        history,
-        at: 90,
+    ) = (state_uuid, Some(90), Some(50));
+    let members = MemberStates {
+        state_uuid,
+        highest_seqno: 90,
         donors: vec![&donor],
     };
-    let recovered = |uuid, seqno| Recovered {
-        by: RecoveredBy::Helper,
-        position: Fact::Known(Position {
+
+    let recovered = |uuid, seqno| RecoveredPosition {
+        recovered_by: RecoveredBy::Helper,
+        position: Fact::Known(GaleraPosition {
             uuid,
             seqno,
             gtid: None,
         }),
     };
     let foreign = Uuid::from_u128(2);
-    let half = || Disk {
+    let incomplete_sst = || Disk {
         transfer_markers: vec!["sst_in_progress".to_owned()],
-        ..stopped_at(foreign, Some(3))
+        ..disk_stopped_at(foreign, Some(3))
     };
     let empty = || Disk {
-        initialised: false,
+        is_initialised: false,
         grastate: StateFile::Absent,
-        ..disk(None)
+        ..running_server_disk(None)
     };
     let without_state = || Disk {
         grastate: StateFile::Absent,
-        ..disk(None)
+        ..running_server_disk(None)
     };
-    let known = |seqno, missing_only| VolumeComparison::Known {
+    let known = |seqno, can_join_by_ist| VolumeComparison::SameHistory {
         seqno,
-        missing_only,
+        can_join_by_ist,
     };
-    let last = |seqno, safe| {
+    let with_safe_to_bootstrap = |seqno, safe| {
         let state = Grastate {
             version: None,
-            uuid: history,
+            uuid: state_uuid,
             seqno,
             safe_to_bootstrap: Some(safe),
         };
         Disk {
             grastate: StateFile::Parsed(state),
-            ..disk(None)
+            ..running_server_disk(None)
         }
     };
     let view = |members: u8| Gvwstate {
         my_uuid: Uuid::from_u128(7),
         view_uuid: Uuid::from_u128(7),
         view_number: 3,
-        bootstrap: true,
+        is_bootstrap_view: true,
         members: (0..members)
             .map(|member| (Uuid::from_u128(7 + u128::from(member)), 0))
             .collect(),
     };
     let killed = |members| Disk {
         gvwstate: StateFile::Parsed(view(members)),
-        ..last(None, false)
+        ..with_safe_to_bootstrap(None, false)
     };
-    let apart = |seqno| VolumeComparison::Apart {
-        uuid: history,
+    let apart = |seqno| VolumeComparison::MayHaveDiverged {
+        uuid: state_uuid,
         seqno,
-        from: Ordinal(3),
+        isolated_member: Ordinal(3),
     };
-    for (name, disk, position, holds) in [
+
+    for (name, disk, position, expected) in [
         (
             "empty",
             empty(),
             None,
-            VolumeComparison::Nothing("no database"),
+            VolumeComparison::NoData("no database"),
         ),
         (
             "half a copy",
-            half(),
+            incomplete_sst(),
             None,
-            VolumeComparison::Nothing("an incomplete SST"),
+            VolumeComparison::NoData("an incomplete SST"),
         ),
         (
             "first copy cut",
             Disk {
                 grastate: StateFile::Empty,
-                ..disk(None)
+                ..running_server_disk(None)
             },
             None,
-            VolumeComparison::Nothing("an incomplete SST"),
+            VolumeComparison::NoData("an incomplete SST"),
         ),
         (
             "in reach",
-            stopped_at(history, Some(49)),
+            disk_stopped_at(state_uuid, Some(49)),
             None,
             known(49, true),
         ),
         (
             "out of reach",
-            stopped_at(history, Some(48)),
+            disk_stopped_at(state_uuid, Some(48)),
             None,
             known(48, false),
         ),
         (
             "as far as the group",
-            stopped_at(history, Some(90)),
+            disk_stopped_at(state_uuid, Some(90)),
             None,
             known(90, true),
         ),
         (
             "ahead",
-            stopped_at(history, Some(91)),
+            disk_stopped_at(state_uuid, Some(91)),
             None,
             VolumeComparison::Ahead {
                 seqno: 91,
-                group: 90,
+                cluster_seqno: 90,
             },
         ),
         (
             "another history",
-            stopped_at(foreign, Some(3)),
+            disk_stopped_at(foreign, Some(3)),
             None,
-            VolumeComparison::Foreign {
+            VolumeComparison::OtherHistory {
                 uuid: foreign,
                 seqno: Some(3),
             },
         ),
         (
             "another one, killed",
-            stopped_at(foreign, None),
+            disk_stopped_at(foreign, None),
             None,
-            VolumeComparison::Foreign {
+            VolumeComparison::OtherHistory {
                 uuid: foreign,
                 seqno: None,
             },
         ),
         (
             "killed and recovered",
-            stopped_at(history, None),
-            Some(recovered(history, Some(60))),
+            disk_stopped_at(state_uuid, None),
+            Some(recovered(state_uuid, Some(60))),
             known(60, true),
         ),
         (
             "ahead by recovery",
-            stopped_at(history, None),
-            Some(recovered(history, Some(99))),
+            disk_stopped_at(state_uuid, None),
+            Some(recovered(state_uuid, Some(99))),
             VolumeComparison::Ahead {
                 seqno: 99,
-                group: 90,
+                cluster_seqno: 90,
             },
         ),
         (
             "the last of a component, and behind",
-            last(Some(60), true),
+            with_safe_to_bootstrap(Some(60), true),
             None,
             apart(60),
         ),
         (
             "the last of a component, as far as the group",
-            last(Some(90), true),
+            with_safe_to_bootstrap(Some(90), true),
             None,
             apart(90),
         ),
         (
             "the last of a component, and ahead",
-            last(Some(91), true),
+            with_safe_to_bootstrap(Some(91), true),
             None,
             VolumeComparison::Ahead {
                 seqno: 91,
-                group: 90,
+                cluster_seqno: 90,
             },
         ),
         (
             "bootstrapped and killed alone",
             killed(1),
-            Some(recovered(history, Some(60))),
+            Some(recovered(state_uuid, Some(60))),
             apart(60),
         ),
         (
             "killed among others",
             killed(2),
-            Some(recovered(history, Some(60))),
+            Some(recovered(state_uuid, Some(60))),
             known(60, true),
         ),
         (
             "its file given up",
-            stopped_at(Uuid::nil(), None),
-            Some(recovered(history, Some(60))),
+            disk_stopped_at(Uuid::nil(), None),
+            Some(recovered(state_uuid, Some(60))),
             known(60, false),
         ),
         (
             "its file given up, of others",
-            stopped_at(Uuid::nil(), None),
+            disk_stopped_at(Uuid::nil(), None),
             Some(recovered(foreign, Some(60))),
-            VolumeComparison::Foreign {
+            VolumeComparison::OtherHistory {
                 uuid: foreign,
                 seqno: Some(60),
             },
@@ -485,34 +577,35 @@ fn a_data_directory_is_judged_by_history_and_position() {
             "a server without Galera",
             without_state(),
             Some(recovered(Uuid::nil(), None)),
-            VolumeComparison::Untold("its database was never part of a Galera cluster".to_owned()),
+            VolumeComparison::Unknown("its database was never part of a Galera cluster".to_owned()),
         ),
     ] {
         let positions = position
             .map(|position| (Ordinal(3), position))
             .into_iter()
             .collect();
-        let alone = disk.was_alone().then_some(Ordinal(3));
-        let election = elect_at_rest(&seen, &BTreeMap::from([(Ordinal(3), disk)]), &positions);
+        let alone = disk.was_sole_member().then_some(Ordinal(3));
+        let election = elect_at_rest(&snapshot, &BTreeMap::from([(Ordinal(3), disk)]), &positions);
         assert_eq!(
-            judge(&election.candidates[&Ordinal(3)], alone, &group),
-            holds,
+            compare_volume(&election.candidates[&Ordinal(3)], alone, &members),
+            expected,
             "{name}"
         );
     }
+
     let elsewhere = Disk {
         datadir: "/tmp/data".to_owned(),
-        ..stopped_at(history, Some(1))
+        ..disk_stopped_at(state_uuid, Some(1))
     };
     let election = elect_at_rest(
-        &seen,
+        &snapshot,
         &BTreeMap::from([(Ordinal(3), elsewhere)]),
         &BTreeMap::new(),
     );
     assert!(
         matches!(
-            judge(&election.candidates[&Ordinal(3)], None, &group),
-            VolumeComparison::Untold(_)
+            compare_volume(&election.candidates[&Ordinal(3)], None, &members),
+            VolumeComparison::Unknown(_)
         ),
         "another directory was read"
     );

@@ -1,16 +1,17 @@
 use crate::decide::rules::galera as rule;
-use crate::decide::verdict::State;
-use crate::model::disk::{Copying, ServerProcess, StateFile, TransferSide};
-use crate::model::fact::{Fact, Obstacle, Why};
+use crate::decide::verdict::ClusterState;
+use crate::model::disk::{ServerProcess, SstProcess, StateFile, TransferSide};
+use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::grastate::Grastate;
-use crate::model::kubernetes::{ContainerState, Event, Handler, PodManagement, Probe};
+use crate::model::kubernetes::{ContainerState, Event, PodManagement, Probe, ProbeHandler};
 use crate::model::names::Ordinal;
-use crate::model::position::Position;
+use crate::model::position::GaleraPosition;
 use crate::model::recovered::LastStart;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    cut_off, files_of, fixture, galera, galera_of, healthy_galera, healthy_replication, moment,
-    server, server_of, single, split_brain, zero_uuid,
+    fixture, galera_from_statuses, galera_state_mut, healthy_galera, healthy_replication,
+    member_files_mut, partitioned_galera, recorded_galera, server_report_mut,
+    single_server_snapshot, split_brain_galera, writable_server, zero_uuid_galera,
 };
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
@@ -18,514 +19,536 @@ use super::*;
 
 mod verdicts;
 
-pub(super) fn cases() -> Vec<Case> {
+pub(super) fn galera_cases() -> Vec<RuleCase> {
     vec![
-        Case {
+        RuleCase {
             rule: &rule::NO_PRIMARY,
             base: healthy_galera,
-            hit: no_member_primary,
-            miss: |seen| non_primary(seen, 2),
+            trigger: make_all_non_primary,
+            near_miss: |snapshot| make_non_primary(snapshot, 2),
         },
-        Case {
+        RuleCase {
             rule: &rule::ALL_DOWN,
             base: healthy_galera,
-            hit: all_crash,
-            miss: |seen| {
-                all_crash(seen);
-                *seen = {
+            trigger: crash_all_members,
+            near_miss: |snapshot| {
+                crash_all_members(snapshot);
+                *snapshot = {
                     let mut one = healthy_galera();
-                    no_sql_after_crash(&mut one, 1);
+                    restart_after_kill(&mut one, 1);
                     one
                 };
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::SPLIT_BRAIN,
-            base: split_brain,
-            hit: nothing,
-            miss: |seen| {
-                galera_of(seen, 2).status.evs_state = Some("GATHER".to_owned());
+            base: split_brain_galera,
+            trigger: no_change,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 2).status.evs_state = Some("GATHER".to_owned());
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::RENEGOTIATING,
             base: healthy_galera,
-            hit: |seen| {
-                galera_of(seen, 1).status.evs_state = Some("INSTALL".to_owned());
+            trigger: |snapshot| {
+                galera_state_mut(snapshot, 1).status.evs_state = Some("INSTALL".to_owned());
             },
-            miss: |seen| non_primary(seen, 2),
+            near_miss: |snapshot| make_non_primary(snapshot, 2),
         },
-        Case {
+        RuleCase {
             rule: &rule::TWO_CLUSTERS,
-            base: split_brain,
-            hit: |seen| {
-                galera_of(seen, 2).status.cluster_state_uuid = uuid::Uuid::from_u128(7);
-                galera_of(seen, 2).status.local_state_uuid = uuid::Uuid::from_u128(7);
+            base: split_brain_galera,
+            trigger: |snapshot| {
+                galera_state_mut(snapshot, 2).status.cluster_state_uuid = uuid::Uuid::from_u128(7);
+                galera_state_mut(snapshot, 2).status.local_state_uuid = uuid::Uuid::from_u128(7);
             },
-            miss: nothing,
+            near_miss: no_change,
         },
-        Case {
-            rule: &rule::NO_PRIMARY_SEEN,
+        RuleCase {
+            rule: &rule::PRIMARY_UNCERTAIN,
             base: healthy_galera,
-            hit: |seen| {
-                no_member_primary(seen);
-                hide(seen, 1, timed_out());
+            trigger: |snapshot| {
+                make_all_non_primary(snapshot);
+                make_unknown(snapshot, 1, timed_out());
             },
-            miss: no_member_primary,
+            near_miss: make_all_non_primary,
         },
-        Case {
+        RuleCase {
             rule: &rule::ZERO_UUID,
-            base: zero_uuid,
-            hit: nothing,
-            miss: |seen| *seen = healthy_galera(),
+            base: zero_uuid_galera,
+            trigger: no_change,
+            near_miss: |snapshot| *snapshot = healthy_galera(),
         },
-        Case {
+        RuleCase {
             rule: &rule::STATE_DIFFERS,
             base: healthy_galera,
-            hit: |seen| {
-                galera_of(seen, 1).status.local_state_uuid = uuid::Uuid::from_u128(7);
+            trigger: |snapshot| {
+                galera_state_mut(snapshot, 1).status.local_state_uuid = uuid::Uuid::from_u128(7);
             },
-            miss: |seen| {
-                galera_of(seen, 1).status.local_state_uuid = uuid::Uuid::nil();
-                galera_of(seen, 1).status.local_state = LocalState::Joining;
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1).status.local_state_uuid = uuid::Uuid::nil();
+                galera_state_mut(snapshot, 1).status.local_state = LocalState::Joining;
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::NOT_ACCEPTING,
             base: healthy_galera,
-            hit: |seen| galera_of(seen, 1).status.ready = false,
-            miss: |seen| {
-                galera_of(seen, 1).status.ready = false;
-                galera_of(seen, 1).status.local_state = LocalState::Joined;
+            trigger: |snapshot| galera_state_mut(snapshot, 1).status.is_ready = false,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1).status.is_ready = false;
+                galera_state_mut(snapshot, 1).status.local_state = LocalState::Joined;
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::WITHOUT_GALERA,
             base: healthy_galera,
-            hit: |seen| server_of(seen, 1).galera = None,
-            miss: |seen| {
-                (0..3).for_each(|ordinal| server_of(seen, ordinal).galera = None);
+            trigger: |snapshot| server_report_mut(snapshot, 1).galera = None,
+            near_miss: |snapshot| {
+                (0..3).for_each(|ordinal| server_report_mut(snapshot, ordinal).galera = None);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::PARTITIONED,
-            base: cut_off,
-            hit: nothing,
-            miss: no_member_primary,
+            base: partitioned_galera,
+            trigger: no_change,
+            near_miss: make_all_non_primary,
         },
-        Case {
-            rule: &rule::ZOMBIE,
+        RuleCase {
+            rule: &rule::DISCONNECTED,
             base: healthy_galera,
-            hit: |seen| zombie(seen, 2),
-            miss: |seen| inconsistent(seen, 2),
+            trigger: |snapshot| make_disconnected(snapshot, 2),
+            near_miss: |snapshot| make_inconsistent(snapshot, 2),
         },
-        Case {
+        RuleCase {
             rule: &rule::INCONSISTENT,
             base: healthy_galera,
-            hit: |seen| inconsistent(seen, 2),
-            miss: |seen| zombie(seen, 2),
+            trigger: |snapshot| make_inconsistent(snapshot, 2),
+            near_miss: |snapshot| make_disconnected(snapshot, 2),
         },
-        Case {
-            rule: &rule::LIMBO,
+        RuleCase {
+            rule: &rule::WAITS_FOR_MEMBERS,
             base: healthy_galera,
-            hit: limbo,
-            miss: |seen| {
+            trigger: wait_for_unscheduled_member,
+            near_miss: |snapshot| {
                 // The others are there and Primary: it is just joining.
-                no_sql_after_crash(seen, 1);
+                restart_after_kill(snapshot, 1);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::NEEDS_RECOVERY,
             base: healthy_galera,
-            hit: all_crash,
-            miss: limbo,
+            trigger: crash_all_members,
+            near_miss: wait_for_unscheduled_member,
         },
-        Case {
+        RuleCase {
             rule: &rule::JOINING,
             base: healthy_galera,
-            hit: |seen| transfer(seen, 2),
-            miss: |seen| {
-                transfer(seen, 2);
-                files_of(seen, 2).process = ServerProcess::None;
-                out_of_view(seen, 2);
+            trigger: |snapshot| start_sst(snapshot, 2),
+            near_miss: |snapshot| {
+                start_sst(snapshot, 2);
+                member_files_mut(snapshot, 2).process = ServerProcess::NotRunning;
+                remove_from_views(snapshot, 2);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::PROBE_WILL_KILL,
             base: healthy_galera,
-            hit: |seen| copying(seen, 10),
+            trigger: |snapshot| set_sst_progress(snapshot, 10),
             // In time, as far as is known.
-            miss: |seen| copying(seen, 100),
+            near_miss: |snapshot| set_sst_progress(snapshot, 100),
         },
-        Case {
+        RuleCase {
             rule: &rule::DONOR,
             base: healthy_galera,
-            hit: |seen| {
-                galera_of(seen, 0).status.local_state = LocalState::DonorDesynced;
-                transfer(seen, 2);
+            trigger: |snapshot| {
+                galera_state_mut(snapshot, 0).status.local_state = LocalState::DonorDesynced;
+                start_sst(snapshot, 2);
             },
-            miss: desynced,
+            near_miss: desync_first_member,
         },
-        Case {
+        RuleCase {
             rule: &rule::DESYNCED,
             base: healthy_galera,
-            hit: desynced,
-            miss: |seen| {
-                galera_of(seen, 0).status.local_state = LocalState::DonorDesynced;
-                transfer(seen, 2);
+            trigger: desync_first_member,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 0).status.local_state = LocalState::DonorDesynced;
+                start_sst(snapshot, 2);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::NOT_SYNCED,
             base: healthy_galera,
-            hit: |seen| {
-                galera_of(seen, 1).status.local_state = LocalState::Initialized;
+            trigger: |snapshot| {
+                galera_state_mut(snapshot, 1).status.local_state = LocalState::Initialized;
             },
-            miss: |seen| galera_of(seen, 1).status.local_state = LocalState::Joined,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1).status.local_state = LocalState::Joined;
+            },
         },
-        Case {
+        RuleCase {
             rule: &rule::NOT_IN_VIEW,
             base: healthy_galera,
-            hit: |seen| {
-                hide(seen, 2, timed_out());
-                out_of_view(seen, 2);
+            trigger: |snapshot| {
+                make_unknown(snapshot, 2, timed_out());
+                remove_from_views(snapshot, 2);
             },
-            miss: |seen| hide(seen, 2, timed_out()),
+            near_miss: |snapshot| make_unknown(snapshot, 2, timed_out()),
         },
-        Case {
-            rule: &rule::OUTSIDER,
+        RuleCase {
+            rule: &rule::OUTSIDE_MEMBER,
             base: healthy_galera,
-            hit: |seen| {
-                pod_of(seen, 2).ip = None;
-                seen.members.remove(&Ordinal(2));
-                seen.objects.stateful_set.replicas = 2;
+            trigger: |snapshot| {
+                pod_of(snapshot, 2).ip = None;
+                snapshot.members.remove(&Ordinal(2));
+                snapshot.objects.stateful_set.replicas = 2;
             },
-            miss: |seen| seen.objects.stateful_set.replicas = 2,
+            near_miss: |snapshot| snapshot.objects.stateful_set.replicas = 2,
         },
-        Case {
-            rule: &rule::MARGIN_GONE,
+        RuleCase {
+            rule: &rule::NO_QUORUM_MARGIN,
             base: healthy_galera,
-            hit: two_left,
+            trigger: crash_last_member,
             // An arbitrator votes instead of the missing member.
-            miss: |seen| {
-                *seen = moment(["killed-10s-n1", "killed-10s-n2", "-"]);
-                crash(seen, 2, "Error", 137);
+            near_miss: |snapshot| {
+                *snapshot = recorded_galera(["killed-10s-n1", "killed-10s-n2", "-"]);
+                crash_loop(snapshot, 2, "Error", 137);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::EVEN_SIZE,
             base: healthy_galera,
-            hit: |seen| {
-                two_left(seen);
-                seen.members.remove(&Ordinal(2));
-                seen.objects.stateful_set.replicas = 2;
+            trigger: |snapshot| {
+                crash_last_member(snapshot);
+                snapshot.members.remove(&Ordinal(2));
+                snapshot.objects.stateful_set.replicas = 2;
             },
-            miss: two_left,
+            near_miss: crash_last_member,
         },
-        Case {
+        RuleCase {
             rule: &rule::ARBITRATOR,
-            base: || moment(["garbd-n1", "garbd-n2", "garbd-n3"]),
-            hit: nothing,
-            miss: |seen| *seen = healthy_galera(),
+            base: || recorded_galera(["garbd-n1", "garbd-n2", "garbd-n3"]),
+            trigger: no_change,
+            near_miss: |snapshot| *snapshot = healthy_galera(),
         },
-        Case {
+        RuleCase {
             rule: &rule::RECV_QUEUE,
             base: healthy_galera,
-            hit: |seen| galera_of(seen, 1).status.recv_queue = 17,
-            miss: |seen| {
-                galera_of(seen, 1).status.recv_queue = 16;
+            trigger: |snapshot| galera_state_mut(snapshot, 1).status.recv_queue = 17,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1).status.recv_queue = 16;
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::FLOW_CONTROL,
             base: healthy_galera,
-            hit: |seen| galera_of(seen, 1).status.flow_control.active = true,
-            miss: |seen| {
-                galera_of(seen, 1).status.flow_control.sent = 9;
+            trigger: |snapshot| galera_state_mut(snapshot, 1).status.flow_control.is_active = true,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1)
+                    .status
+                    .flow_control
+                    .pauses_sent = 9;
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::PAUSED_OFTEN,
             base: healthy_galera,
-            hit: |seen| {
-                galera_of(seen, 1).status.flow_control.paused_ns = 86_400 * 60_000_000;
+            trigger: |snapshot| {
+                galera_state_mut(snapshot, 1).status.flow_control.paused_ns = 86_400 * 60_000_000;
             },
-            miss: |seen| galera_of(seen, 1).status.flow_control.paused_ns = 86_400 * 40_000_000,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1).status.flow_control.paused_ns = 86_400 * 40_000_000;
+            },
         },
-        Case {
+        RuleCase {
             rule: &rule::SEND_QUEUE,
             base: healthy_galera,
-            hit: |seen| galera_of(seen, 1).status.send_queue = 17,
-            miss: |seen| {
-                galera_of(seen, 1).status.send_queue = 16;
+            trigger: |snapshot| galera_state_mut(snapshot, 1).status.send_queue = 17,
+            near_miss: |snapshot| {
+                galera_state_mut(snapshot, 1).status.send_queue = 16;
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::MIXED_VERSIONS,
             base: healthy_galera,
-            hit: |seen| {
-                server_of(seen, 2).version = "11.8.6-MariaDB-deb13-log".parse().unwrap();
+            trigger: |snapshot| {
+                server_report_mut(snapshot, 2).version =
+                    "11.8.6-MariaDB-deb13-log".parse().unwrap();
             },
-            miss: |seen| server_of(seen, 2).version = "10.11.19-MariaDB-ubu2204".parse().unwrap(),
+            near_miss: |snapshot| {
+                server_report_mut(snapshot, 2).version =
+                    "10.11.19-MariaDB-ubu2204".parse().unwrap();
+            },
         },
-        Case {
+        RuleCase {
             rule: &rule::BOOTSTRAP_SWITCH,
             base: healthy_galera,
-            hit: |seen| {
-                files_of(seen, 0).bootstrap_switches =
+            trigger: |snapshot| {
+                member_files_mut(snapshot, 0).bootstrap_switches =
                     vec!["file /etc/mysql/conf.d/1-bootstrap.cnf".to_owned()];
             },
-            miss: |seen| {
-                files_of(seen, 0).bootstrap_switches =
+            near_miss: |snapshot| {
+                member_files_mut(snapshot, 0).bootstrap_switches =
                     vec!["flag --wsrep-new-cluster of the running server".to_owned()];
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::BOOTSTRAP_IN_TEMPLATE,
             base: healthy_galera,
-            hit: |seen| {
-                seen.objects.stateful_set.layout.bootstrap_switches =
+            trigger: |snapshot| {
+                snapshot.objects.stateful_set.layout.bootstrap_switches =
                     vec!["args: --wsrep-new-cluster".to_owned()];
             },
-            miss: nothing,
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::GCACHE_UNKNOWN,
             base: healthy_galera,
-            hit: |seen| {
-                (0..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None);
+            trigger: |snapshot| {
+                (0..3).for_each(|ordinal| {
+                    galera_state_mut(snapshot, ordinal).status.cached_downto = None;
+                });
             },
-            miss: |seen| {
-                (1..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None);
+            near_miss: |snapshot| {
+                (1..3).for_each(|ordinal| {
+                    galera_state_mut(snapshot, ordinal).status.cached_downto = None;
+                });
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::GCACHE_SHORT,
             base: healthy_galera,
-            hit: |seen| reach(seen, 5000, 4500),
-            miss: |seen| reach(seen, 5000, 4000),
+            trigger: |snapshot| set_gcache_range(snapshot, 5000, 4500),
+            near_miss: |snapshot| set_gcache_range(snapshot, 5000, 4000),
         },
-        Case {
-            rule: &rule::HALF_COPY,
+        RuleCase {
+            rule: &rule::INCOMPLETE_COPY,
             base: healthy_galera,
-            hit: |seen| {
-                all_crash(seen);
-                files_of(seen, 2).grastate = StateFile::Empty;
+            trigger: |snapshot| {
+                crash_all_members(snapshot);
+                member_files_mut(snapshot, 2).grastate = StateFile::Empty;
             },
-            miss: |seen| transfer(seen, 2),
+            near_miss: |snapshot| start_sst(snapshot, 2),
         },
-        Case {
-            rule: &rule::DISTRUSTED,
+        RuleCase {
+            rule: &rule::UNTRUSTED_DIRECTORY,
             base: healthy_galera,
-            hit: |seen| {
-                all_crash(seen);
-                state_of(seen, 2).uuid = uuid::Uuid::nil();
+            trigger: |snapshot| {
+                crash_all_members(snapshot);
+                grastate_of(snapshot, 2).uuid = uuid::Uuid::nil();
             },
-            miss: |seen| {
-                all_crash(seen);
-                state_of(seen, 2).uuid = uuid::Uuid::nil();
-                files_of(seen, 2).transfer_markers = vec!["sst_in_progress".to_owned()];
+            near_miss: |snapshot| {
+                crash_all_members(snapshot);
+                grastate_of(snapshot, 2).uuid = uuid::Uuid::nil();
+                member_files_mut(snapshot, 2).transfer_markers = vec!["sst_in_progress".to_owned()];
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::GRASTATE_MISSING,
             base: healthy_galera,
-            hit: |seen| {
-                all_crash(seen);
-                files_of(seen, 2).grastate = StateFile::Absent;
+            trigger: |snapshot| {
+                crash_all_members(snapshot);
+                member_files_mut(snapshot, 2).grastate = StateFile::Absent;
             },
-            miss: |seen| files_of(seen, 2).grastate = StateFile::Absent,
+            near_miss: |snapshot| member_files_mut(snapshot, 2).grastate = StateFile::Absent,
         },
-        Case {
+        RuleCase {
             rule: &rule::GVWSTATE_BROKEN,
             base: healthy_galera,
-            hit: |seen| {
-                no_sql_after_crash(seen, 2);
-                files_of(seen, 2).gvwstate = StateFile::Empty;
+            trigger: |snapshot| {
+                restart_after_kill(snapshot, 2);
+                member_files_mut(snapshot, 2).gvwstate = StateFile::Empty;
             },
-            miss: |seen| {
-                no_sql_after_crash(seen, 2);
-                files_of(seen, 2).gvwstate = StateFile::Absent;
-            },
-        },
-        Case {
-            rule: &rule::SAFE_TWICE,
-            base: healthy_galera,
-            hit: |seen| {
-                all_crash(seen);
-                (0..2).for_each(|ordinal| state_of(seen, ordinal).safe_to_bootstrap = Some(true));
-            },
-            miss: |seen| {
-                all_crash(seen);
-                state_of(seen, 0).safe_to_bootstrap = Some(true);
+            near_miss: |snapshot| {
+                restart_after_kill(snapshot, 2);
+                member_files_mut(snapshot, 2).gvwstate = StateFile::Absent;
             },
         },
-        Case {
-            rule: &rule::HISTORIES_ON_DISK,
+        RuleCase {
+            rule: &rule::SEVERAL_SAFE_TO_BOOTSTRAP,
             base: healthy_galera,
-            hit: |seen| {
-                no_sql_after_crash(seen, 2);
-                state_of(seen, 2).uuid = uuid::Uuid::from_u128(7);
+            trigger: |snapshot| {
+                crash_all_members(snapshot);
+                (0..2).for_each(|ordinal| {
+                    grastate_of(snapshot, ordinal).safe_to_bootstrap = Some(true);
+                });
             },
-            miss: |seen| no_sql_after_crash(seen, 2),
+            near_miss: |snapshot| {
+                crash_all_members(snapshot);
+                grastate_of(snapshot, 0).safe_to_bootstrap = Some(true);
+            },
         },
-        Case {
-            rule: &rule::AHEAD,
+        RuleCase {
+            rule: &rule::STATE_UUIDS_DIFFER,
             base: healthy_galera,
-            hit: |seen| {
-                no_sql_after_crash(seen, 2);
-                state_of(seen, 2).seqno = Some(5);
+            trigger: |snapshot| {
+                restart_after_kill(snapshot, 2);
+                grastate_of(snapshot, 2).uuid = uuid::Uuid::from_u128(7);
+            },
+            near_miss: |snapshot| restart_after_kill(snapshot, 2),
+        },
+        RuleCase {
+            rule: &rule::STOPPED_MEMBER_AHEAD,
+            base: healthy_galera,
+            trigger: |snapshot| {
+                restart_after_kill(snapshot, 2);
+                grastate_of(snapshot, 2).seqno = Some(5);
             },
             // A received write set is applied in a moment: the stopped member was only faster.
-            miss: |seen| {
-                no_sql_after_crash(seen, 2);
-                state_of(seen, 2).seqno = Some(4);
+            near_miss: |snapshot| {
+                restart_after_kill(snapshot, 2);
+                grastate_of(snapshot, 2).seqno = Some(4);
             },
         },
     ]
 }
 
-fn state_of(seen: &mut Snapshot, ordinal: u32) -> &mut Grastate {
-    match &mut files_of(seen, ordinal).grastate {
+fn grastate_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Grastate {
+    match &mut member_files_mut(snapshot, ordinal).grastate {
         StateFile::Parsed(state) => state,
         other => panic!("grastate.dat of db-{ordinal} is {other:?}"),
     }
 }
 
-pub(in crate::decide) fn non_primary(seen: &mut Snapshot, ordinal: u32) {
-    let status = &mut galera_of(seen, ordinal).status;
+pub(in crate::decide) fn make_non_primary(snapshot: &mut Snapshot, ordinal: u32) {
+    let status = &mut galera_state_mut(snapshot, ordinal).status;
     status.cluster_status = ClusterStatus::NonPrimary;
     status.local_state = LocalState::Initialized;
     status.state_comment = "Initialized".to_owned();
-    status.ready = false;
+    status.is_ready = false;
     status.conf_id = None;
-    pod_of(seen, ordinal).ready = false;
+    pod_of(snapshot, ordinal).is_ready = false;
 }
 
-pub(in crate::decide) fn no_member_primary(seen: &mut Snapshot) {
-    (0..3).for_each(|ordinal| non_primary(seen, ordinal));
+pub(in crate::decide) fn make_all_non_primary(snapshot: &mut Snapshot) {
+    (0..3).for_each(|ordinal| make_non_primary(snapshot, ordinal));
 }
 
-fn replace(seen: &mut Snapshot, ordinal: u32, recorded: &str) {
-    let mut other = galera(&[recorded]);
-    let galera = galera_of(&mut other, 0).clone();
-    server_of(seen, ordinal).galera = Some(galera);
-    out_of_view(seen, ordinal);
+fn replace_galera_status(snapshot: &mut Snapshot, ordinal: u32, recorded: &str) {
+    let mut other = galera_from_statuses(&[recorded]);
+    let galera = galera_state_mut(&mut other, 0).clone();
+    server_report_mut(snapshot, ordinal).galera = Some(galera);
+    remove_from_views(snapshot, ordinal);
 }
 
-pub(in crate::decide) fn zombie(seen: &mut Snapshot, ordinal: u32) {
-    replace(
-        seen,
+pub(in crate::decide) fn make_disconnected(snapshot: &mut Snapshot, ordinal: u32) {
+    replace_galera_status(
+        snapshot,
         ordinal,
         fixture!("galera-10.11/zombie-disconnected-n3-status.tsv"),
     );
 }
 
-pub(in crate::decide) fn inconsistent(seen: &mut Snapshot, ordinal: u32) {
-    replace(
-        seen,
+pub(in crate::decide) fn make_inconsistent(snapshot: &mut Snapshot, ordinal: u32) {
+    replace_galera_status(
+        snapshot,
         ordinal,
         fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
     );
 }
 
-/// The others run without this member.
-pub(in crate::decide) fn out_of_view(seen: &mut Snapshot, ordinal: u32) {
+/// Removes this member from the views of the others.
+pub(in crate::decide) fn remove_from_views(snapshot: &mut Snapshot, ordinal: u32) {
     for other in (0..3).filter(|other| *other != ordinal) {
-        let Fact::Known(server) = &mut member_of(seen, other).server else {
+        let Fact::Known(server) = &mut member_of(snapshot, other).server else {
             continue;
         };
         let galera = server.galera.as_mut().unwrap();
         galera
             .view
-            .retain(|row| row.name != Ordinal(ordinal).pod("db"));
+            .retain(|row| row.name != Ordinal(ordinal).pod_name("db"));
         galera.status.cluster_weight = Some(2);
     }
 }
 
-/// The server of this member was killed and started again; it has not opened its socket.
-pub(in crate::decide) fn no_sql_after_crash(seen: &mut Snapshot, ordinal: u32) {
-    quiet(seen, ordinal);
-    out_of_view(seen, ordinal);
-    files_of(seen, ordinal).process = ServerProcess::Running {
+/// Makes this member's server one that was killed and restarted, and has not opened its socket yet.
+pub(in crate::decide) fn restart_after_kill(snapshot: &mut Snapshot, ordinal: u32) {
+    close_sql_socket(snapshot, ordinal);
+    remove_from_views(snapshot, ordinal);
+    member_files_mut(snapshot, ordinal).process = ServerProcess::Running {
         pid: 1,
         state: 'S',
-        listening: vec![4567],
+        listening_ports: vec![4567],
     };
-    container_of(seen, ordinal).restarts = 1;
-    container_of(seen, ordinal).last_end = Some(end("Error", 137, 25));
+    container_of(snapshot, ordinal).restart_count = 1;
+    container_of(snapshot, ordinal).last_termination = Some(container_end("Error", 137, 25));
 }
 
-/// All were killed, and each start ends because there is no primary component.
-pub(in crate::decide) fn all_crash(seen: &mut Snapshot) {
+/// Kills all members, and lets each restart fail because there is no primary component.
+pub(in crate::decide) fn crash_all_members(snapshot: &mut Snapshot) {
     for ordinal in 0..3 {
-        no_sql_after_crash(seen, ordinal);
-        files_of(seen, ordinal).gvwstate = StateFile::Absent;
-        container_of(seen, ordinal).last_end = Some(end("Error", 1, 25));
+        restart_after_kill(snapshot, ordinal);
+        member_files_mut(snapshot, ordinal).gvwstate = StateFile::Absent;
+        container_of(snapshot, ordinal).last_termination = Some(container_end("Error", 1, 25));
     }
 }
 
-/// All were killed; two are back and wait for the third, whose pod is not placed.
-pub(in crate::decide) fn limbo(seen: &mut Snapshot) {
-    (0..3).for_each(|ordinal| no_sql_after_crash(seen, ordinal));
-    stop(seen, 2, ContainerState::Unreported);
-    pod_of(seen, 2).unscheduled = Some("Unschedulable: 0/3 nodes are available".to_owned());
+/// Kills all members. Two are back and wait for the third, whose pod cannot be scheduled.
+pub(in crate::decide) fn wait_for_unscheduled_member(snapshot: &mut Snapshot) {
+    (0..3).for_each(|ordinal| restart_after_kill(snapshot, ordinal));
+    stop_container(snapshot, 2, ContainerState::Unreported);
+    pod_of(snapshot, 2).unscheduled_reason =
+        Some("Unschedulable: 0/3 nodes are available".to_owned());
 }
 
-/// The server of db-2 crashes, and the others continue.
-pub(in crate::decide) fn two_left(seen: &mut Snapshot) {
-    out_of_view(seen, 2);
-    crash(seen, 2, "Error", 137);
+/// Makes the server of db-2 crash-loop, while the others continue.
+pub(in crate::decide) fn crash_last_member(snapshot: &mut Snapshot) {
+    remove_from_views(snapshot, 2);
+    crash_loop(snapshot, 2, "Error", 137);
 }
 
-/// A first state transfer runs.
-pub(in crate::decide) fn transfer(seen: &mut Snapshot, ordinal: u32) {
-    quiet(seen, ordinal);
-    let files = files_of(seen, ordinal);
+/// Starts the first state transfer into this member.
+pub(in crate::decide) fn start_sst(snapshot: &mut Snapshot, ordinal: u32) {
+    close_sql_socket(snapshot, ordinal);
+    let files = member_files_mut(snapshot, ordinal);
     files.grastate = StateFile::Empty;
     files.transfer_markers = vec!["sst_in_progress".to_owned()];
 }
 
-/// db-0 copies 2000 MiB to db-2, whose startup probe ends it in 40 s; so much is done after 20 s.
-fn copying(seen: &mut Snapshot, percent: u64) {
-    transfer(seen, 2);
+/// Lets db-0 copy 2000 MiB to db-2, whose startup probe ends the transfer in 40 s. `percent` is
+/// done after 20 s.
+fn set_sst_progress(snapshot: &mut Snapshot, percent: u64) {
+    start_sst(snapshot, 2);
     let copying = |side, peer: Option<&str>, mib: u64| {
-        let (method, peer, bytes) = ("rsync".to_owned(), peer.map(str::to_owned), Some(mib << 20));
-        Some(Copying {
+        let method = "rsync".to_owned();
+        let peer = peer.map(str::to_owned);
+        let bytes = Some(mib << 20);
+        Some(SstProcess {
             side,
             method,
-            seconds: 20,
+            elapsed_seconds: 20,
             peer,
             bytes,
         })
     };
-    files_of(seen, 0).copying = copying(TransferSide::Donor, Some("db-2.db"), 2000);
-    files_of(seen, 2).copying = copying(TransferSide::Joiner, None, 20 * percent);
-    container_of(seen, 2).started = Some(false);
-    seen.objects.stateful_set.layout.startup_probe = Some(probe(60));
+
+    member_files_mut(snapshot, 0).sst_process = copying(TransferSide::Donor, Some("db-2.db"), 2000);
+    member_files_mut(snapshot, 2).sst_process = copying(TransferSide::Joiner, None, 20 * percent);
+    container_of(snapshot, 2).has_started = Some(false);
+    snapshot.objects.stateful_set.layout.startup_probe = Some(sql_probe(60));
 }
 
-/// Asks for SQL once a second, so many times.
-fn probe(failures: u32) -> Probe {
+/// A probe that runs SQL once a second, and allows this many failures.
+fn sql_probe(failure_threshold: u32) -> Probe {
     Probe {
-        initial_delay: 0,
-        period: 1,
-        failures,
-        handler: Handler::Exec("mariadb -e SELECT 1".to_owned()),
+        initial_delay_seconds: 0,
+        period_seconds: 1,
+        failure_threshold,
+        handler: ProbeHandler::Exec("mariadb -e SELECT 1".to_owned()),
     }
 }
 
-fn desynced(seen: &mut Snapshot) {
-    let galera = galera_of(seen, 0);
+fn desync_first_member(snapshot: &mut Snapshot) {
+    let galera = galera_state_mut(snapshot, 0);
     galera.desync = true;
     galera.status.local_state = LocalState::DonorDesynced;
     galera.status.state_comment = "Donor/Desynced".to_owned();
     galera.status.desync_count = Some(1);
 }
 
-fn reach(seen: &mut Snapshot, last: u64, first: u64) {
+fn set_gcache_range(snapshot: &mut Snapshot, last: u64, first: u64) {
     for ordinal in 0..3 {
-        galera_of(seen, ordinal).status.last_committed = Some(last);
-        galera_of(seen, ordinal).status.cached_downto = Some(first);
+        galera_state_mut(snapshot, ordinal).status.last_committed = Some(last);
+        galera_state_mut(snapshot, ordinal).status.cached_downto = Some(first);
     }
 }

@@ -4,18 +4,19 @@ use super::*;
 
 #[test]
 fn a_partitioned_member_is_one_finding_and_the_lost_margin_another() {
-    let mut seen = cut_off();
-    pod_of(&mut seen, 2).ready = false;
-    assert_eq!(alarms(&seen), ["MDB211", "MDB223"]);
-    assert_eq!(verdict(&seen).state, State::Degraded);
+    let mut snapshot = partitioned_galera();
+    pod_of(&mut snapshot, 2).is_ready = false;
+    assert_eq!(warning_codes(&snapshot), ["MDB211", "MDB223"]);
+    assert_eq!(compute_verdict(&snapshot).state, ClusterState::Degraded);
     assert!(
-        verdict(&seen)
+        compute_verdict(&snapshot)
             .headline
             .starts_with("Degraded: 2 of 3 members Synced in one primary component; db-2 ")
     );
-    pod_of(&mut seen, 2).ready = true;
+
+    pod_of(&mut snapshot, 2).is_ready = true;
     assert_eq!(
-        alarms(&seen),
+        warning_codes(&snapshot),
         ["MDB211", "MDB118", "MDB223"],
         "its probe checks too little"
     );
@@ -23,93 +24,105 @@ fn a_partitioned_member_is_one_finding_and_the_lost_margin_another() {
 
 #[test]
 fn two_components_are_a_split_brain_whatever_their_numbers_are() {
-    let seen = split_brain();
-    let answer = verdict(&seen);
-    assert_eq!(alarms(&seen), ["MDB203"]);
-    assert_eq!(answer.state, State::Critical);
+    let snapshot = split_brain_galera();
+    let result = compute_verdict(&snapshot);
+    assert_eq!(warning_codes(&snapshot), ["MDB203"]);
+    assert_eq!(result.state, ClusterState::Critical);
     assert!(
-        answer
+        result
             .headline
             .starts_with("Critical: split brain: [db-0 and db-1] and [db-2]"),
         "{}",
-        answer.headline
+        result.headline
     );
 }
 
 #[test]
 fn a_zero_uuid_is_critical_even_if_all_are_synced() {
-    assert_eq!(alarms(&zero_uuid()), ["MDB207"]);
-    let rejoined = moment(["zero-rejoined-n1", "zero-rejoined-n2", "zero-rejoined-n3"]);
+    assert_eq!(warning_codes(&zero_uuid_galera()), ["MDB207"]);
+    let rejoined = recorded_galera(["zero-rejoined-n1", "zero-rejoined-n2", "zero-rejoined-n3"]);
     assert!(
-        alarms(&rejoined).contains(&"MDB207"),
+        warning_codes(&rejoined).contains(&"MDB207"),
         "{:?}",
-        alarms(&rejoined)
+        warning_codes(&rejoined)
     );
 }
 
 #[test]
-fn a_killed_member_costs_an_error_and_the_margin() {
+fn a_killed_member_degrades_the_cluster() {
     for recorded in [
         ["killed-1s-n1", "-", "-"],
         ["killed-10s-n1", "killed-10s-n2", "-"],
     ] {
-        let mut seen = moment(recorded);
+        let mut snapshot = recorded_galera(recorded);
         for (ordinal, _) in recorded
             .iter()
             .enumerate()
             .filter(|(_, recorded)| **recorded == "-")
         {
-            stop(
-                &mut seen,
+            stop_container(
+                &mut snapshot,
                 u32::try_from(ordinal).unwrap(),
-                ContainerState::Terminated(end("Error", 137, 1)),
+                ContainerState::Terminated(container_end("Error", 137, 1)),
             );
         }
+
         assert_eq!(
-            verdict(&seen).state,
-            State::Degraded,
+            compute_verdict(&snapshot).state,
+            ClusterState::Degraded,
             "{:#?}",
-            verdict(&seen)
+            compute_verdict(&snapshot)
         );
-        assert!(alarms(&seen).contains(&"MDB112"), "{:?}", alarms(&seen));
-        assert!(!alarms(&seen).contains(&"MDB201"), "{:?}", alarms(&seen));
+        assert!(
+            warning_codes(&snapshot).contains(&"MDB112"),
+            "{:?}",
+            warning_codes(&snapshot)
+        );
+        assert!(
+            !warning_codes(&snapshot).contains(&"MDB201"),
+            "{:?}",
+            warning_codes(&snapshot)
+        );
     }
 }
 
-/// Row 11: the wrong member was bootstrapped, and crashing members have more data. Their next start aborts, and the one after
-/// that erases it: only the log shows it meanwhile.
+/// Row 11: the wrong member was bootstrapped, and crashing members have more data. Their next start
+/// aborts, and the one after that erases it: only the log shows it meanwhile.
 #[test]
 fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
     let committed = 3;
-    let history = galera_of(&mut healthy_galera(), 0)
+    let history = galera_state_mut(&mut healthy_galera(), 0)
         .status
         .cluster_state_uuid;
-    let rested = |uuid: uuid::Uuid, seqno: u64| {
-        LastStart::Rested(Position {
+    let started_from = |uuid: uuid::Uuid, seqno: u64| {
+        LastStart::NothingApplied(GaleraPosition {
             uuid,
             seqno: Some(seqno),
             gtid: None,
         })
     };
-    let told = |start: LastStart| {
-        let mut seen = healthy_galera();
-        stop(
-            &mut seen,
+
+    let finding_after = |start: LastStart| {
+        let mut snapshot = healthy_galera();
+        stop_container(
+            &mut snapshot,
             2,
             ContainerState::Waiting {
                 reason: "CrashLoopBackOff".to_owned(),
                 message: String::new(),
             },
         );
-        out_of_view(&mut seen, 2);
-        seen.last_starts
+        remove_from_views(&mut snapshot, 2);
+        snapshot
+            .last_starts
             .insert(Ordinal(2), Fact::Known(Some(start)));
-        verdict(&seen)
+        compute_verdict(&snapshot)
             .findings
             .into_iter()
-            .find(|finding| finding.rule == &rule::AHEAD)
+            .find(|finding| finding.rule == &rule::STOPPED_MEMBER_AHEAD)
     };
-    let finding = told(rested(history, committed + 20)).unwrap();
+
+    let finding = finding_after(started_from(history, committed + 20)).unwrap();
     assert_eq!(
         finding.summary,
         "db-2 has transactions that the cluster lacks"
@@ -121,106 +134,119 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
             .any(|evidence| evidence.value.contains(&format!("{history}:23"))),
         "{finding:?}"
     );
+
     // Its volume is kept, whatever the retention policy says.
-    let next = |seen: &mut Snapshot| {
-        stop(
-            seen,
+    let commands_for = |snapshot: &mut Snapshot| {
+        stop_container(
+            snapshot,
             2,
             ContainerState::Waiting {
                 reason: "CrashLoopBackOff".to_owned(),
                 message: String::new(),
             },
         );
-        out_of_view(seen, 2);
-        seen.last_starts.insert(
+        remove_from_views(snapshot, 2);
+        snapshot.last_starts.insert(
             Ordinal(2),
-            Fact::Known(Some(rested(history, committed + 20))),
+            Fact::Known(Some(started_from(history, committed + 20))),
         );
-        let finding = verdict(seen)
+        let finding = compute_verdict(snapshot)
             .findings
             .into_iter()
-            .find(|finding| finding.rule == &rule::AHEAD)
+            .find(|finding| finding.rule == &rule::STOPPED_MEMBER_AHEAD)
             .unwrap();
         finding
-            .next
+            .next_commands
             .iter()
             .map(|command| format!("{command:?}").replace("\", \"", " "))
             .collect::<Vec<_>>()
             .join("\n")
     };
-    let mut seen = healthy_galera();
-    seen.objects.stateful_set.pod_management = PodManagement::Parallel;
+
+    let mut snapshot = healthy_galera();
+    snapshot.objects.stateful_set.pod_management = PodManagement::Parallel;
     assert!(
-        !next(&mut seen).contains("Retain") && !next(&mut seen).contains("delete pod"),
+        !commands_for(&mut snapshot).contains("Retain")
+            && !commands_for(&mut snapshot).contains("delete pod"),
         "{}",
-        next(&mut seen)
+        commands_for(&mut snapshot)
     );
-    seen.objects.stateful_set.deletes_claims_when_scaled = true;
-    seen.objects.stateful_set.pod_management = PodManagement::OrderedReady;
-    let all = next(&mut seen);
-    let at = |words: &str| {
+
+    snapshot.objects.stateful_set.deletes_claims_when_scaled = true;
+    snapshot.objects.stateful_set.pod_management = PodManagement::OrderedReady;
+    let all = commands_for(&mut snapshot);
+    let index_of = |words: &str| {
         all.find(words)
             .unwrap_or_else(|| panic!("no {words}: {all}"))
     };
     assert!(
-        at("Retain") < at("scale statefulset/db --replicas=0")
-            && at("--replicas=0") < at("delete pod db-2"),
+        index_of("Retain") < index_of("scale statefulset/db --replicas=0")
+            && index_of("--replicas=0") < index_of("delete pod db-2"),
         "{all}"
     );
+
     assert!(
-        told(LastStart::TurnedAway {
-            own: committed + 20,
-            group: committed
+        finding_after(LastStart::AheadOfGroup {
+            own_seqno: committed + 20,
+            group_seqno: committed
         })
         .is_some()
     );
+
     // Not ahead, ahead only by received write sets, and another state UUID.
     assert!(
-        told(rested(history, committed)).is_none()
-            && told(rested(history, committed + 1)).is_none()
+        finding_after(started_from(history, committed)).is_none()
+            && finding_after(started_from(history, committed + 1)).is_none()
     );
     assert!(
-        told(LastStart::TurnedAway {
-            own: committed,
-            group: 1
+        finding_after(LastStart::AheadOfGroup {
+            own_seqno: committed,
+            group_seqno: 1
         })
         .is_none(),
         "of an earlier start"
     );
-    assert!(told(rested(uuid::Uuid::from_u128(7), 99)).is_none());
+    assert!(finding_after(started_from(uuid::Uuid::from_u128(7), 99)).is_none());
 }
 
 #[test]
 fn a_member_in_sst_is_a_warning_and_no_more() {
-    let mut seen = moment(["joiner-n1", "joiner-n2", "-"]);
-    pod_of(&mut seen, 2).ready = false;
-    let files = files_of(&mut seen, 2);
+    let mut snapshot = recorded_galera(["joiner-n1", "joiner-n2", "-"]);
+    pod_of(&mut snapshot, 2).is_ready = false;
+    let files = member_files_mut(&mut snapshot, 2);
     files.grastate = StateFile::Empty;
     files.transfer_markers = vec!["sst_in_progress".to_owned()];
     files.process = ServerProcess::Running {
         pid: 1,
         state: 'S',
-        listening: vec![4444, 4567],
+        listening_ports: vec![4444, 4567],
     };
-    assert_eq!(alarms(&seen), ["MDB216"], "{:#?}", verdict(&seen));
-    assert_eq!(verdict(&seen).state, State::Degraded);
+    assert_eq!(
+        warning_codes(&snapshot),
+        ["MDB216"],
+        "{:#?}",
+        compute_verdict(&snapshot)
+    );
+    assert_eq!(compute_verdict(&snapshot).state, ClusterState::Degraded);
 }
 
 #[test]
 fn a_probe_that_would_interrupt_an_sst_is_reported_before() {
-    let told = |seen: &Snapshot| {
-        verdict(seen)
+    let probe_finding = |snapshot: &Snapshot| {
+        compute_verdict(snapshot)
             .findings
             .into_iter()
             .find(|finding| finding.rule == &rule::PROBE_WILL_KILL)
     };
-    let mut seen = healthy_galera();
-    copying(&mut seen, 10);
-    let finding = told(&seen).unwrap();
+
+    let mut snapshot = healthy_galera();
+    set_sst_progress(&mut snapshot, 10);
+    let finding = probe_finding(&snapshot).unwrap();
     assert_eq!(
         finding.summary,
         "the startup probe of db-2 will end its state transfer before it is complete: it needs at least 3 min, and has 40 s"
     );
+
     let evidence: Vec<String> = finding
         .evidence
         .iter()
@@ -234,44 +260,49 @@ fn a_probe_that_would_interrupt_an_sst_is_reported_before() {
             "sufficient failureThreshold: 400",
         ]
     );
-    copying(&mut seen, 0);
+
+    set_sst_progress(&mut snapshot, 0);
     assert!(
-        told(&seen)
+        probe_finding(&snapshot)
             .unwrap()
             .summary
             .ends_with("it receives no data, and has 40 s")
     );
-    // A probe that has succeeded does not mind the transfer, and one that is not known to have failed proves nothing.
+
+    // A probe that has succeeded does not interrupt the transfer, and one that is not known to have
+    // failed proves nothing.
     for started in [Some(true), None] {
-        container_of(&mut seen, 2).started = started;
-        assert_eq!(told(&seen), None);
+        container_of(&mut snapshot, 2).has_started = started;
+        assert_eq!(probe_finding(&snapshot), None);
     }
 }
 
 #[test]
-fn without_a_startup_probe_a_liveness_probe_counts_that_is_seen_to_fail() {
-    let told = |seen: &Snapshot| {
-        verdict(seen)
+fn without_a_startup_probe_a_failing_liveness_probe_counts() {
+    let is_reported = |snapshot: &Snapshot| {
+        compute_verdict(snapshot)
             .findings
             .iter()
             .any(|finding| finding.rule == &rule::PROBE_WILL_KILL)
     };
-    let mut seen = healthy_galera();
-    copying(&mut seen, 10);
-    let layout = &mut seen.objects.stateful_set.layout;
+
+    let mut snapshot = healthy_galera();
+    set_sst_progress(&mut snapshot, 10);
+    let layout = &mut snapshot.objects.stateful_set.layout;
     layout.liveness_probe = layout.startup_probe.take();
-    container_of(&mut seen, 2).started = Some(true);
-    assert!(!told(&seen));
+    container_of(&mut snapshot, 2).has_started = Some(true);
+    assert!(!is_reported(&snapshot));
+
     for (ago, expected) in [(5, true), (25, false)] {
-        seen.objects.events = Fact::Known(vec![Event {
+        snapshot.objects.events = Fact::Known(vec![Event {
             object: "Pod/db-2".to_owned(),
             reason: "Unhealthy".to_owned(),
             message: "Liveness probe failed: ERROR 2002".to_owned(),
             count: 3,
-            last: Some(at(-ago)),
+            last_seen_at: Some(time_at(-ago)),
         }]);
         assert_eq!(
-            told(&seen),
+            is_reported(&snapshot),
             expected,
             "{ago} s ago: of this run, or of the one before"
         );
@@ -280,53 +311,61 @@ fn without_a_startup_probe_a_liveness_probe_counts_that_is_seen_to_fail() {
 
 #[test]
 fn a_restarted_server_does_not_wait_for_itself() {
-    let mut seen = healthy_galera();
-    limbo(&mut seen);
-    let names = |seen: &Snapshot| {
-        verdict(seen)
+    let mut snapshot = healthy_galera();
+    wait_for_unscheduled_member(&mut snapshot);
+    let summary_of = |snapshot: &Snapshot| {
+        compute_verdict(snapshot)
             .findings
             .into_iter()
-            .find(|finding| finding.rule == &rule::LIMBO)
+            .find(|finding| finding.rule == &rule::WAITS_FOR_MEMBERS)
             .unwrap()
             .summary
     };
-    let before = names(&seen);
+
+    let before = summary_of(&snapshot);
     for ordinal in 0..2 {
-        // It counts its own id up and keeps the saved view.
-        let StateFile::Parsed(saved) = &mut files_of(&mut seen, ordinal).gvwstate else {
+        // A restarted server increments its own id, and keeps the saved view.
+        let StateFile::Parsed(saved) = &mut member_files_mut(&mut snapshot, ordinal).gvwstate
+        else {
             panic!("a saved view")
         };
         let mut id = saved.my_uuid.into_bytes();
         id[9] = id[9].wrapping_add(1);
         saved.my_uuid = uuid::Uuid::from_bytes(id);
     }
-    assert_eq!(names(&seen), before);
+    assert_eq!(summary_of(&snapshot), before);
 }
 
 #[test]
 fn a_cluster_that_starts_for_the_first_time_needs_no_recovery() {
-    let mut seen = healthy_galera();
-    all_crash(&mut seen);
-    assert!(alarms(&seen).contains(&"MDB202") && alarms(&seen).contains(&"MDB215"));
-    // The first one has never run before, and may be about to bootstrap the cluster that the others wait for.
-    container_of(&mut seen, 0).restarts = 0;
-    container_of(&mut seen, 0).last_end = None;
-    files_of(&mut seen, 0).grastate = StateFile::Absent;
-    files_of(&mut seen, 0).initialised = false;
+    let mut snapshot = healthy_galera();
+    crash_all_members(&mut snapshot);
     assert!(
-        !alarms(&seen).contains(&"MDB202") && !alarms(&seen).contains(&"MDB215"),
+        warning_codes(&snapshot).contains(&"MDB202")
+            && warning_codes(&snapshot).contains(&"MDB215")
+    );
+
+    // The first one has never run before, and may be about to bootstrap the cluster that the others
+    // wait for.
+    container_of(&mut snapshot, 0).restart_count = 0;
+    container_of(&mut snapshot, 0).last_termination = None;
+    member_files_mut(&mut snapshot, 0).grastate = StateFile::Absent;
+    member_files_mut(&mut snapshot, 0).is_initialised = false;
+    assert!(
+        !warning_codes(&snapshot).contains(&"MDB202")
+            && !warning_codes(&snapshot).contains(&"MDB215"),
         "{:?}",
-        alarms(&seen)
+        warning_codes(&snapshot)
     );
 }
 
 #[test]
-fn limbo_names_the_members_that_are_awaited() {
-    let mut seen = healthy_galera();
-    limbo(&mut seen);
-    let answer = verdict(&seen);
-    assert_eq!(answer.state, State::Critical);
-    let waiting: Vec<&str> = answer
+fn a_waiting_server_names_the_missing_members() {
+    let mut snapshot = healthy_galera();
+    wait_for_unscheduled_member(&mut snapshot);
+    let result = compute_verdict(&snapshot);
+    assert_eq!(result.state, ClusterState::Critical);
+    let waiting: Vec<&str> = result
         .findings
         .iter()
         .filter(|finding| finding.rule.code == "MDB214")
@@ -340,48 +379,53 @@ fn limbo_names_the_members_that_are_awaited() {
 
 #[test]
 fn members_that_have_just_come_back_together_are_starting() {
-    let mut seen = healthy_galera();
-    (0..3).for_each(|ordinal| no_sql_after_crash(&mut seen, ordinal));
+    let mut snapshot = healthy_galera();
+    (0..3).for_each(|ordinal| restart_after_kill(&mut snapshot, ordinal));
     assert!(
-        !alarms(&seen).contains(&"MDB214"),
+        !warning_codes(&snapshot).contains(&"MDB214"),
         "they find each other within seconds: {:?}",
-        alarms(&seen)
+        warning_codes(&snapshot)
     );
 }
 
 #[test]
 fn a_majority_that_does_not_respond_is_never_reported_as_down() {
-    let mut seen = cut_off();
-    hide(&mut seen, 0, timed_out());
-    hide(&mut seen, 1, timed_out());
+    let mut snapshot = partitioned_galera();
+    make_unknown(&mut snapshot, 0, timed_out());
+    make_unknown(&mut snapshot, 1, timed_out());
     assert!(
-        alarms(&seen).contains(&"MDB206") && !alarms(&seen).contains(&"MDB201"),
+        warning_codes(&snapshot).contains(&"MDB206")
+            && !warning_codes(&snapshot).contains(&"MDB201"),
         "{:?}",
-        alarms(&seen)
+        warning_codes(&snapshot)
     );
-    assert_eq!(verdict(&seen).state, State::Degraded);
+    assert_eq!(compute_verdict(&snapshot).state, ClusterState::Degraded);
 }
 
 #[test]
 fn a_member_that_cannot_be_queried_but_is_in_the_view_makes_the_verdict_unknown() {
-    let mut seen = healthy_galera();
-    hide(
-        &mut seen,
+    let mut snapshot = healthy_galera();
+    make_unknown(
+        &mut snapshot,
         1,
         Why::NoSql {
-            obstacle: Obstacle::WrongPassword,
+            obstacle: SqlObstacle::WrongPassword,
             message: "ERROR 1045".to_owned(),
         },
     );
-    assert_eq!(alarms(&seen), ["MDB903"]);
-    assert_eq!(verdict(&seen).state, State::Unknown);
+    assert_eq!(warning_codes(&snapshot), ["MDB903"]);
+    assert_eq!(compute_verdict(&snapshot).state, ClusterState::Unknown);
 }
 
 #[test]
 fn galera_rules_apply_only_to_galera() {
-    for mut seen in [healthy_replication(), single()] {
-        server_of(&mut seen, 0).uptime = std::time::Duration::ZERO;
-        assert!(codes(&seen).iter().all(|code| !code.starts_with("MDB2")));
+    for mut snapshot in [healthy_replication(), single_server_snapshot()] {
+        server_report_mut(&mut snapshot, 0).uptime = std::time::Duration::ZERO;
+        assert!(
+            finding_codes(&snapshot)
+                .iter()
+                .all(|code| !code.starts_with("MDB2"))
+        );
     }
-    let _ = server(0);
+    let _ = writable_server(0);
 }

@@ -1,34 +1,39 @@
 use crate::decide::rules::{backup, managers as rule};
 
-use crate::model::operator::Maintenance;
+use crate::model::operator::MaintenanceMode;
 
 use super::*;
 
-pub fn cases() -> Vec<Case> {
-    [operator(), primaries(), leftovers(), backups()]
-        .into_iter()
-        .flatten()
-        .collect()
+pub fn manager_cases() -> Vec<RuleCase> {
+    [
+        operator_cases(),
+        primary_cases(),
+        leftover_cases(),
+        backup_cases(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
-fn operator() -> Vec<Case> {
+fn operator_cases() -> Vec<RuleCase> {
     vec![
-        Case {
+        RuleCase {
             rule: &rule::SUSPENDED,
-            base: replication,
-            hit: |seen| view_of(seen).spec.suspended = true,
-            miss: nothing,
+            base: managed_replication,
+            trigger: |snapshot| operator_view_mut(snapshot).spec.is_suspended = true,
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::STOPPED,
-            base: replication,
-            hit: |seen| {
+            base: managed_replication,
+            trigger: |snapshot| {
                 let message = "Error reconciling Spec: admission webhook \"v\" denied the request: replicas must be > 1";
-                believe(seen, "Ready", false, "Failed", message, 1);
+                set_condition(snapshot, "Ready", false, "Failed", message, 1);
             },
-            miss: |seen| {
-                believe(
-                    seen,
+            near_miss: |snapshot| {
+                set_condition(
+                    snapshot,
                     "Ready",
                     false,
                     "Failed",
@@ -37,12 +42,12 @@ fn operator() -> Vec<Case> {
                 );
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::STEP_FAILS,
-            base: replication,
-            hit: |seen| {
-                believe(
-                    seen,
+            base: managed_replication,
+            trigger: |snapshot| {
+                set_condition(
+                    snapshot,
                     "Ready",
                     false,
                     "Failed",
@@ -50,9 +55,9 @@ fn operator() -> Vec<Case> {
                     300,
                 );
             },
-            miss: |seen| {
-                believe(
-                    seen,
+            near_miss: |snapshot| {
+                set_condition(
+                    snapshot,
                     "Ready",
                     false,
                     "Failed",
@@ -61,19 +66,19 @@ fn operator() -> Vec<Case> {
                 );
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::BLOCKED,
-            base: replication,
-            hit: scale_out_fails,
-            miss: |seen| scale_out(seen, 30),
+            base: managed_replication,
+            trigger: fail_scale_out,
+            near_miss: |snapshot| scale_out(snapshot, 30),
         },
-        Case {
+        RuleCase {
             rule: &rule::ARCHIVE_FAILS,
-            base: replication,
-            hit: not_archived,
-            miss: |seen| {
-                believe(
-                    seen,
+            base: managed_replication,
+            trigger: fail_archiving,
+            near_miss: |snapshot| {
+                set_condition(
+                    snapshot,
                     "BinlogsArchived",
                     true,
                     "ArchiveBinlogs",
@@ -82,73 +87,75 @@ fn operator() -> Vec<Case> {
                 );
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::BLOCKED,
-            base: replication,
-            hit: scale_out_fails,
-            miss: not_archived,
+            base: managed_replication,
+            trigger: fail_scale_out,
+            near_miss: fail_archiving,
         },
-        Case {
-            rule: &rule::MAINTENANCE_SHUTS_OUT,
-            base: replication,
-            hit: |seen| maintain(seen, false, true),
-            miss: |seen| maintain(seen, false, false),
+        RuleCase {
+            rule: &rule::MAINTENANCE_BLOCKS_CLIENTS,
+            base: managed_replication,
+            trigger: |snapshot| set_maintenance(snapshot, false, true),
+            near_miss: |snapshot| set_maintenance(snapshot, false, false),
         },
-        Case {
+        RuleCase {
             rule: &rule::MAINTENANCE,
-            base: replication,
-            hit: |seen| {
-                maintain(seen, true, true);
-                view_of(seen).spec.suspended = true;
+            base: managed_replication,
+            trigger: |snapshot| {
+                set_maintenance(snapshot, true, true);
+                operator_view_mut(snapshot).spec.is_suspended = true;
             },
-            miss: |seen| maintain(seen, true, false),
+            near_miss: |snapshot| set_maintenance(snapshot, true, false),
         },
-        // What the operator undoes within 10 s is no advice.
-        Case {
+        // No advice is given that the operator would undo within 10 s.
+        RuleCase {
             rule: &crate::decide::rules::replication::PRIMARY_READ_ONLY,
-            base: replication,
-            hit: |seen| (0..3).for_each(|ordinal| server_of(seen, ordinal).read_only = true),
-            miss: |seen| {
-                (0..3).for_each(|ordinal| server_of(seen, ordinal).read_only = true);
-                maintain(seen, false, true);
+            base: managed_replication,
+            trigger: |snapshot| {
+                (0..3).for_each(|ordinal| server_report_mut(snapshot, ordinal).read_only = true);
+            },
+            near_miss: |snapshot| {
+                (0..3).for_each(|ordinal| server_report_mut(snapshot, ordinal).read_only = true);
+                set_maintenance(snapshot, false, true);
             },
         },
-        Case {
-            rule: &rule::FORCE_LEFT,
-            base: galera,
-            hit: force,
-            miss: |seen| {
-                force(seen);
-                galera_waits(seen);
+        RuleCase {
+            rule: &rule::FORCED_BOOTSTRAP_LEFT,
+            base: managed_galera,
+            trigger: force_bootstrap,
+            near_miss: |snapshot| {
+                force_bootstrap(snapshot);
+                set_galera_not_ready(snapshot);
             },
         },
-        Case {
-            rule: &rule::FORCE_WAITS,
-            base: galera,
-            hit: |seen| {
-                force(seen);
-                galera_waits(seen);
+        RuleCase {
+            rule: &rule::FORCED_BOOTSTRAP_PENDING,
+            base: managed_galera,
+            trigger: |snapshot| {
+                force_bootstrap(snapshot);
+                set_galera_not_ready(snapshot);
             },
-            miss: force,
+            near_miss: force_bootstrap,
         },
-        Case {
+        RuleCase {
             rule: &rule::RECOVERING,
-            base: galera,
-            hit: galera_waits,
-            // Kept after the recovery has ended.
-            miss: |seen| {
-                view_of(seen).status.recovery =
+            base: managed_galera,
+            trigger: set_galera_not_ready,
+            // The status is kept after the recovery has ended.
+            near_miss: |snapshot| {
+                operator_view_mut(snapshot).status.recovery =
                     Some(crate::model::operator::GaleraRecovery::default());
             },
         },
-        Case {
-            rule: &rule::READY_LIES,
-            base: galera,
-            hit: leave,
-            miss: |seen| {
-                leave(seen);
-                believe(
-                    seen,
+        RuleCase {
+            rule: &rule::MISLEADING_READY,
+            base: managed_galera,
+            trigger: disconnect_last_member,
+            near_miss: |snapshot| {
+                disconnect_last_member(snapshot);
+                set_condition(
+                    snapshot,
                     "Ready",
                     false,
                     "GaleraNotReady",
@@ -157,92 +164,94 @@ fn operator() -> Vec<Case> {
                 );
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::UPDATE_PAUSED,
-            base: replication,
-            hit: |seen| hold_rollout(seen, "RollingUpdate", 60),
-            miss: |seen| hold_rollout(seen, "ReplicasFirstPrimaryLast", 60),
+            base: managed_replication,
+            trigger: |snapshot| hold_rollout(snapshot, "RollingUpdate", 60),
+            near_miss: |snapshot| hold_rollout(snapshot, "ReplicasFirstPrimaryLast", 60),
         },
-        Case {
+        RuleCase {
             rule: &rule::ROLLOUT_STUCK,
-            base: replication,
-            hit: |seen| hold_rollout(seen, "ReplicasFirstPrimaryLast", 1200),
-            miss: |seen| hold_rollout(seen, "ReplicasFirstPrimaryLast", 60),
+            base: managed_replication,
+            trigger: |snapshot| hold_rollout(snapshot, "ReplicasFirstPrimaryLast", 1200),
+            near_miss: |snapshot| hold_rollout(snapshot, "ReplicasFirstPrimaryLast", 60),
         },
-        Case {
+        RuleCase {
             rule: &rule::REPLICAS_DIFFER,
-            base: replication,
-            hit: |seen| view_of(seen).spec.replicas = 2,
-            miss: nothing,
+            base: managed_replication,
+            trigger: |snapshot| operator_view_mut(snapshot).spec.replicas = 2,
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::DELETED,
-            base: replication,
-            hit: |seen| view_of(seen).deletion = Some(at(-5)),
-            miss: nothing,
+            base: managed_replication,
+            trigger: |snapshot| operator_view_mut(snapshot).deletion_timestamp = Some(time_at(-5)),
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::NOT_OWNED,
-            base: replication,
-            hit: |seen| operator_of(seen).owns = false,
-            miss: nothing,
+            base: managed_replication,
+            trigger: |snapshot| managing_operator_mut(snapshot).owns_stateful_set = false,
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::STARTS_WRITABLE,
-            base: replication,
-            hit: |seen| start_writable(seen, 1),
-            miss: |seen| {
-                start_writable(seen, 1);
-                view_of(seen).spec.suspended = true;
+            base: managed_replication,
+            trigger: |snapshot| start_writable(snapshot, 1),
+            near_miss: |snapshot| {
+                start_writable(snapshot, 1);
+                operator_view_mut(snapshot).spec.is_suspended = true;
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::RECOVERY_CHOICE,
-            base: galera,
-            hit: |seen| age_images(seen, "26.6.0"),
-            miss: |seen| age_images(seen, "26.10.0"),
+            base: managed_galera,
+            trigger: |snapshot| set_agent_version(snapshot, "26.6.0"),
+            near_miss: |snapshot| set_agent_version(snapshot, "26.10.0"),
         },
-        // What does the work is the operator, not its agents.
-        Case {
+        // The version of the operator counts, not that of its agents.
+        RuleCase {
             rule: &rule::RECOVERY_CHOICE,
-            base: galera,
-            hit: |seen| deployed(seen, "26.6.0"),
-            miss: |seen| {
-                age_images(seen, "26.6.0");
-                deployed(seen, "26.10.1");
+            base: managed_galera,
+            trigger: |snapshot| set_operator_version(snapshot, "26.6.0"),
+            near_miss: |snapshot| {
+                set_agent_version(snapshot, "26.6.0");
+                set_operator_version(snapshot, "26.10.1");
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::SWITCHOVER_BUGS,
-            base: replication,
-            hit: |seen| age_images(seen, "25.10.4"),
-            miss: |seen| age_images(seen, "main"),
+            base: managed_replication,
+            trigger: |snapshot| set_agent_version(snapshot, "25.10.4"),
+            near_miss: |snapshot| set_agent_version(snapshot, "main"),
         },
-        Case {
-            rule: &rule::CERTIFICATE_ENDS,
-            base: replication,
-            hit: |seen| certificate_ends(seen, 3 * 86_400),
-            miss: |seen| certificate_ends(seen, 30 * 86_400),
+        RuleCase {
+            rule: &rule::CERTIFICATE_EXPIRING,
+            base: managed_replication,
+            trigger: |snapshot| set_certificate_expiry(snapshot, 3 * 86_400),
+            near_miss: |snapshot| set_certificate_expiry(snapshot, 30 * 86_400),
         },
-        Case {
-            rule: &rule::CERTIFICATE_ENDED,
-            base: replication,
-            hit: |seen| certificate_ends(seen, -1),
-            miss: |seen| certificate_ends(seen, 3 * 86_400),
+        RuleCase {
+            rule: &rule::CERTIFICATE_EXPIRED,
+            base: managed_replication,
+            trigger: |snapshot| set_certificate_expiry(snapshot, -1),
+            near_miss: |snapshot| set_certificate_expiry(snapshot, 3 * 86_400),
         },
     ]
 }
 
-fn primaries() -> Vec<Case> {
+fn primary_cases() -> Vec<RuleCase> {
     vec![
-        Case {
+        RuleCase {
             rule: &rule::PRIMARY_DIFFERS,
-            base: replication,
-            hit: |seen| view_of(seen).status.current_primary = Some("db-1".into()),
-            miss: |seen| {
-                view_of(seen).status.current_primary = Some("db-1".into());
-                believe(
-                    seen,
+            base: managed_replication,
+            trigger: |snapshot| {
+                operator_view_mut(snapshot).status.current_primary = Some("db-1".into());
+            },
+            near_miss: |snapshot| {
+                operator_view_mut(snapshot).status.current_primary = Some("db-1".into());
+                set_condition(
+                    snapshot,
                     "PrimarySwitched",
                     false,
                     "SwitchPrimary",
@@ -251,19 +260,19 @@ fn primaries() -> Vec<Case> {
                 );
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::PRIMARY_NOT_SERVING,
-            base: galera,
-            hit: |seen| crash(seen, 0, "Error", 1),
-            miss: |seen| crash(seen, 1, "Error", 1),
+            base: managed_galera,
+            trigger: |snapshot| crash_loop(snapshot, 0, "Error", 1),
+            near_miss: |snapshot| crash_loop(snapshot, 1, "Error", 1),
         },
-        Case {
+        RuleCase {
             rule: &rule::SWITCHING,
-            base: replication,
-            hit: |seen| switch_primary(seen, 5),
-            miss: |seen| {
-                believe(
-                    seen,
+            base: managed_replication,
+            trigger: |snapshot| switch_primary(snapshot, 5),
+            near_miss: |snapshot| {
+                set_condition(
+                    snapshot,
                     "PrimarySwitched",
                     true,
                     "SwitchPrimary",
@@ -272,129 +281,134 @@ fn primaries() -> Vec<Case> {
                 );
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::SWITCHOVER_HANGS,
-            base: replication,
-            hit: |seen| switch_primary(seen, 90),
-            miss: |seen| switch_primary(seen, 5),
+            base: managed_replication,
+            trigger: |snapshot| switch_primary(snapshot, 90),
+            near_miss: |snapshot| switch_primary(snapshot, 5),
         },
-        Case {
-            rule: &rule::PRIMARY_WANTED,
-            base: replication,
-            hit: |seen| view_of(seen).spec.primary_index = Some(Ordinal(2)),
-            miss: nothing,
+        RuleCase {
+            rule: &rule::SWITCHOVER_PENDING,
+            base: managed_replication,
+            trigger: |snapshot| operator_view_mut(snapshot).spec.primary_index = Some(Ordinal(2)),
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &rule::ROLE_LABEL,
             base: healthy_replication,
-            hit: |seen| label(seen, 1, "primary"),
-            miss: |seen| {
-                label(seen, 0, "master");
-                label(seen, 1, "Replica");
+            trigger: |snapshot| set_role_label(snapshot, 1, "primary"),
+            near_miss: |snapshot| {
+                set_role_label(snapshot, 0, "master");
+                set_role_label(snapshot, 1, "Replica");
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::PRIMARY_SERVICE,
-            base: galera,
-            hit: |seen| primary_service(seen, "db-2"),
-            miss: |seen| primary_service(seen, "db-0"),
+            base: managed_galera,
+            trigger: |snapshot| add_primary_service(snapshot, "db-2"),
+            near_miss: |snapshot| add_primary_service(snapshot, "db-0"),
         },
     ]
 }
 
-fn leftovers() -> Vec<Case> {
+fn leftover_cases() -> Vec<RuleCase> {
     vec![
-        Case {
-            rule: &rule::LEFT_CLAIM,
-            base: replication,
-            hit: leave_copy,
-            miss: |seen| {
-                leave_copy(seen);
-                scale_out(seen, 5);
+        RuleCase {
+            rule: &rule::LEFTOVER_BACKUP_CLAIM,
+            base: managed_replication,
+            trigger: add_scale_out_claim,
+            near_miss: |snapshot| {
+                add_scale_out_claim(snapshot);
+                scale_out(snapshot, 5);
             },
         },
-        Case {
+        RuleCase {
             rule: &rule::SCALE_OUT_HANGS,
-            base: replication,
-            hit: |seen| {
-                leave_copy(seen);
-                scale_out(seen, 400);
+            base: managed_replication,
+            trigger: |snapshot| {
+                add_scale_out_claim(snapshot);
+                scale_out(snapshot, 400);
             },
-            miss: |seen| scale_out(seen, 30),
+            near_miss: |snapshot| scale_out(snapshot, 30),
         },
-        Case {
+        RuleCase {
             rule: &rule::OLD_CLAIMS,
-            base: replication,
-            hit: |seen| add_claim(seen, "data-db-3"),
-            miss: |seen| add_claim(seen, "data-db-3x"),
+            base: managed_replication,
+            trigger: |snapshot| add_claim(snapshot, "data-db-3"),
+            near_miss: |snapshot| add_claim(snapshot, "data-db-3x"),
         },
     ]
 }
 
-/// The operator archives the binary logs, and has come to the primary's newest transaction plus `ahead`.
-fn archive_logs(seen: &mut Snapshot, ahead: u64) {
-    let mut archived = server_of(seen, 0).gtid.binlog_pos.0[&0];
+/// Makes the operator's archive end `ahead` transactions after the primary's newest one.
+fn archive_logs(snapshot: &mut Snapshot, ahead: u64) {
+    let mut archived = server_report_mut(snapshot, 0).gtid.binlog_pos.0[&0];
     archived.sequence += ahead;
-    view_of(seen).spec.binary_log_archive = Some("pitr".to_owned());
-    view_of(seen).status.last_archived = Some(archived);
+    operator_view_mut(snapshot).spec.binary_log_archive = Some("pitr".to_owned());
+    operator_view_mut(snapshot).status.last_archived_gtid = Some(archived);
 }
 
-fn backups() -> Vec<Case> {
+fn backup_cases() -> Vec<RuleCase> {
     vec![
-        Case {
+        RuleCase {
             rule: &backup::ARCHIVE_AHEAD,
-            base: replication,
-            hit: |seen| archive_logs(seen, 1),
-            miss: |seen| archive_logs(seen, 0),
+            base: managed_replication,
+            trigger: |snapshot| archive_logs(snapshot, 1),
+            near_miss: |snapshot| archive_logs(snapshot, 0),
         },
-        Case {
-            rule: &backup::NONE,
-            base: galera,
-            hit: |seen| operator_of(seen).backups = Fact::Known(vec![]),
-            miss: nothing,
+        RuleCase {
+            rule: &backup::NO_BACKUPS,
+            base: managed_galera,
+            trigger: |snapshot| managing_operator_mut(snapshot).backups = Fact::Known(vec![]),
+            near_miss: no_change,
         },
-        Case {
+        RuleCase {
             rule: &backup::FAILED,
-            base: galera,
-            hit: fail_backup,
-            miss: |seen| {
-                fail_backup(seen);
-                backup_of(seen).suspended = true;
+            base: managed_galera,
+            trigger: fail_backup,
+            near_miss: |snapshot| {
+                fail_backup(snapshot);
+                backup_of(snapshot).is_suspended = true;
             },
         },
-        Case {
-            rule: &backup::SHOWN_COMPLETE,
-            base: galera,
-            hit: fail_backup,
-            miss: |seen| {
-                fail_backup(seen);
-                backup_of(seen).complete =
-                    Some(condition("Complete", false, "JobFailed", "Failed", 3600));
+        RuleCase {
+            rule: &backup::FAILED_SHOWN_COMPLETE,
+            base: managed_galera,
+            trigger: fail_backup,
+            near_miss: |snapshot| {
+                fail_backup(snapshot);
+                backup_of(snapshot).complete_condition = Some(new_condition(
+                    "Complete",
+                    false,
+                    "JobFailed",
+                    "Failed",
+                    3600,
+                ));
             },
         },
-        Case {
+        RuleCase {
             rule: &backup::LATE,
-            base: galera,
-            hit: |seen| {
-                let done = at(-50 * 3600);
-                let end = RunEnd::Succeeded { at: Some(done) };
-                backup_of(seen).runs = Fact::Known(vec![BackupRun {
+            base: managed_galera,
+            trigger: |snapshot| {
+                let done = time_at(-50 * 3600);
+                let state = BackupRunState::Succeeded { at: Some(done) };
+                backup_of(snapshot).runs = Fact::Known(vec![BackupRun {
                     job: "nightly-1".into(),
-                    started: Some(done),
-                    end,
+                    started_at: Some(done),
+                    state,
                 }]);
             },
             // The same cluster with an invalid schedule.
-            miss: |seen| {
-                backup_of(seen).runs = Fact::Known(vec![]);
-                backup_of(seen).schedule = Some("@every 1h".into());
+            near_miss: |snapshot| {
+                backup_of(snapshot).runs = Fact::Known(vec![]);
+                backup_of(snapshot).schedule = Some("@every 1h".into());
             },
         },
-        Case {
-            rule: &backup::WAITS,
-            base: galera,
-            hit: |seen| {
-                backup_of(seen).complete = Some(condition(
+        RuleCase {
+            rule: &backup::WAITS_FOR_READY,
+            base: managed_galera,
+            trigger: |snapshot| {
+                backup_of(snapshot).complete_condition = Some(new_condition(
                     "Complete",
                     false,
                     "Failed",
@@ -402,22 +416,22 @@ fn backups() -> Vec<Case> {
                     60,
                 ));
             },
-            miss: nothing,
+            near_miss: no_change,
         },
     ]
 }
 
-fn scale_out_fails(seen: &mut Snapshot) {
-    believe(
-        seen,
+fn fail_scale_out(snapshot: &mut Snapshot) {
+    set_condition(
+        snapshot,
         "ScaledOut",
         false,
         "ScaleOutError",
         "Scale out error: storage PVCs already exist",
         30,
     );
-    believe(
-        seen,
+    set_condition(
+        snapshot,
         "Ready",
         false,
         "ScaleOutError",
@@ -426,9 +440,9 @@ fn scale_out_fails(seen: &mut Snapshot) {
     );
 }
 
-fn not_archived(seen: &mut Snapshot) {
-    believe(
-        seen,
+fn fail_archiving(snapshot: &mut Snapshot) {
+    set_condition(
+        snapshot,
         "BinlogsArchived",
         false,
         "ArchiveBinlogsError",
@@ -437,10 +451,10 @@ fn not_archived(seen: &mut Snapshot) {
     );
 }
 
-fn maintain(seen: &mut Snapshot, cordon: bool, read_only: bool) {
-    view_of(seen).spec.maintenance = Some(Maintenance {
-        cordon,
-        drains: true,
+fn set_maintenance(snapshot: &mut Snapshot, is_cordoned: bool, read_only: bool) {
+    operator_view_mut(snapshot).spec.maintenance = Some(MaintenanceMode {
+        is_cordoned,
+        drains_connections: true,
         read_only,
     });
 }

@@ -1,40 +1,42 @@
 mod cases;
 
-pub(super) use cases::cases;
+pub(super) use cases::manager_cases;
 
 use crate::model::kubernetes::{Claim, RoleLabel, Service, UpdateStrategy};
 use crate::model::manager::Manager;
 use crate::model::operator::{
-    BackupKind, BackupRun, ClusterMode, Condition, OperatorBackup, RunEnd,
+    BackupKind, BackupRun, BackupRunState, ClusterMode, Condition, OperatorBackup,
 };
 use crate::model::operator_version::OperatorDeployment;
 use crate::model::testing::{
-    files_of, galera_of, healthy_galera, healthy_replication, operator_of, operator_view,
-    server_of, view_of,
+    galera_state_mut, healthy_galera, healthy_operator_view, healthy_replication,
+    managing_operator_mut, member_files_mut, operator_view_mut, server_report_mut,
 };
 use crate::model::wsrep::ClusterStatus;
 
 use super::*;
 
 /// A cluster that mariadb-operator manages and considers healthy.
-fn managed(mut seen: Snapshot, mode: ClusterMode) -> Snapshot {
-    let mut view = operator_view();
+fn managed_by_operator(mut snapshot: Snapshot, mode: ClusterMode) -> Snapshot {
+    let mut view = healthy_operator_view();
     view.spec.mode = mode;
-    seen.objects.manager = Manager::of(&seen.objects.stateful_set, Fact::Known(Some(view)));
-    let operator = operator_of(&mut seen);
-    operator.owns = true;
-    operator.backups = Fact::Known(vec![nightly()]);
+    snapshot.objects.manager =
+        Manager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+    let operator = managing_operator_mut(&mut snapshot);
+    operator.owns_stateful_set = true;
+    operator.backups = Fact::Known(vec![nightly_backup()]);
+
     if mode == ClusterMode::Galera {
-        believe(
-            &mut seen,
+        set_condition(
+            &mut snapshot,
             "GaleraReady",
             true,
             "GaleraReady",
             "Galera ready",
             3600,
         );
-        believe(
-            &mut seen,
+        set_condition(
+            &mut snapshot,
             "GaleraConfigured",
             true,
             "GaleraConfigured",
@@ -42,46 +44,53 @@ fn managed(mut seen: Snapshot, mode: ClusterMode) -> Snapshot {
             3600,
         );
     }
-    seen
+    snapshot
 }
 
-fn replication() -> Snapshot {
-    managed(healthy_replication(), ClusterMode::Replication)
+fn managed_replication() -> Snapshot {
+    managed_by_operator(healthy_replication(), ClusterMode::Replication)
 }
 
-fn galera() -> Snapshot {
-    managed(healthy_galera(), ClusterMode::Galera)
+fn managed_galera() -> Snapshot {
+    managed_by_operator(healthy_galera(), ClusterMode::Galera)
 }
 
-/// Replaces a condition, `age` seconds old.
-fn believe(seen: &mut Snapshot, name: &str, holds: bool, reason: &str, message: &str, age: i64) {
-    let conditions = &mut view_of(seen).status.conditions;
+/// Replaces a condition of the `MariaDB` object with one that is `age` seconds old.
+fn set_condition(
+    snapshot: &mut Snapshot,
+    name: &str,
+    holds: bool,
+    reason: &str,
+    message: &str,
+    age: i64,
+) {
+    let conditions = &mut operator_view_mut(snapshot).status.conditions;
     conditions.retain(|condition| condition.name != name);
-    conditions.push(condition(name, holds, reason, message, age));
+    conditions.push(new_condition(name, holds, reason, message, age));
 }
 
-fn condition(name: &str, holds: bool, reason: &str, message: &str, age: i64) -> Condition {
+fn new_condition(name: &str, holds: bool, reason: &str, message: &str, age: i64) -> Condition {
     Condition {
         name: name.into(),
-        holds: Some(holds),
+        status: Some(holds),
         reason: reason.into(),
         message: message.into(),
-        since: Some(at(-age)),
+        since: Some(time_at(-age)),
     }
 }
 
-/// Succeeded nine hours before the check.
-fn nightly() -> OperatorBackup {
-    let done = at(-9 * 3600);
+/// A scheduled backup that succeeded nine hours before the check.
+fn nightly_backup() -> OperatorBackup {
+    let done = time_at(-9 * 3600);
     OperatorBackup {
         storage: None,
         kind: BackupKind::Physical,
         name: "nightly".into(),
         uid: "1".into(),
-        created: Some(at(-30 * 86_400)),
+        created_at: Some(time_at(-30 * 86_400)),
         schedule: Some("0 3 * * *".into()),
-        suspended: false,
-        complete: Some(condition(
+        is_suspended: false,
+        complete_condition: Some(new_condition(
             "Complete",
             true,
             "JobComplete",
@@ -89,41 +98,41 @@ fn nightly() -> OperatorBackup {
             9 * 3600,
         )),
         last_scheduled: Some(done),
-        copy_succeeded: None,
+        copy_succeeded_at: None,
         runs: Fact::Known(vec![BackupRun {
             job: "nightly-1".into(),
-            started: Some(done),
-            end: RunEnd::Succeeded { at: Some(done) },
+            started_at: Some(done),
+            state: BackupRunState::Succeeded { at: Some(done) },
         }]),
     }
 }
 
-fn backup_of(seen: &mut Snapshot) -> &mut OperatorBackup {
-    match &mut operator_of(seen).backups {
+fn backup_of(snapshot: &mut Snapshot) -> &mut OperatorBackup {
+    match &mut managing_operator_mut(snapshot).backups {
         Fact::Known(backups) => &mut backups[0],
         Fact::Unknown(why) => panic!("the backups are unknown: {why}"),
     }
 }
 
-fn fail_backup(seen: &mut Snapshot) {
-    let end = RunEnd::Failed {
-        at: Some(at(-3600)),
-        why: "BackoffLimitExceeded".into(),
+fn fail_backup(snapshot: &mut Snapshot) {
+    let state = BackupRunState::Failed {
+        at: Some(time_at(-3600)),
+        reason: "BackoffLimitExceeded".into(),
     };
     let run = BackupRun {
         job: "nightly-2".into(),
-        started: Some(at(-3700)),
-        end,
+        started_at: Some(time_at(-3700)),
+        state,
     };
-    let backup = backup_of(seen);
+    let backup = backup_of(snapshot);
     if let Fact::Known(runs) = &mut backup.runs {
         runs.push(run);
     }
-    backup.complete = Some(condition("Complete", true, "JobFailed", "Failed", 3600));
+    backup.complete_condition = Some(new_condition("Complete", true, "JobFailed", "Failed", 3600));
 }
 
-fn add_claim(seen: &mut Snapshot, name: &str) {
-    let Fact::Known(claims) = &mut seen.objects.claims else {
+fn add_claim(snapshot: &mut Snapshot, name: &str) {
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("no PVCs")
     };
     let claim = Claim {
@@ -133,59 +142,57 @@ fn add_claim(seen: &mut Snapshot, name: &str) {
     claims.push(claim);
 }
 
-fn age_images(seen: &mut Snapshot, version: &str) {
-    view_of(seen).spec.data_plane_image = Some(format!("mariadb-operator:{version}"));
+fn set_agent_version(snapshot: &mut Snapshot, version: &str) {
+    operator_view_mut(snapshot).spec.data_plane_image = Some(format!("mariadb-operator:{version}"));
 }
 
-fn deployed(seen: &mut Snapshot, version: &str) {
-    let (namespace, name, image) = (
-        "ops".to_owned(),
-        "mariadb-operator".to_owned(),
-        format!("mariadb-operator:{version}"),
-    );
-    operator_of(seen).deployments = Fact::Known(vec![OperatorDeployment {
+fn set_operator_version(snapshot: &mut Snapshot, version: &str) {
+    let namespace = "ops".to_owned();
+    let name = "mariadb-operator".to_owned();
+    let image = format!("mariadb-operator:{version}");
+    managing_operator_mut(snapshot).deployments = Fact::Known(vec![OperatorDeployment {
         namespace,
         name,
         image,
     }]);
 }
 
-fn primary_service(seen: &mut Snapshot, pod: &str) {
+fn add_primary_service(snapshot: &mut Snapshot, pod: &str) {
     let selector = [(
         "statefulset.kubernetes.io/pod-name".to_owned(),
         pod.to_owned(),
     )]
     .into();
-    let Fact::Known(services) = &mut seen.objects.services else {
+    let Fact::Known(services) = &mut snapshot.objects.services else {
         panic!("no services")
     };
     services.push(Service {
         name: "db-primary".into(),
-        headless: false,
+        is_headless: false,
         selector,
         ..Service::default()
     });
 }
 
-fn hold_rollout(seen: &mut Snapshot, strategy: &str, age: i64) {
-    view_of(seen).spec.update_strategy = Some(strategy.into());
-    believe(seen, "Updated", false, "Updating", "Updating", age);
-    believe(seen, "Ready", false, "Updating", "Updating", age);
-    seen.objects.stateful_set.update_revision = "db-new".into();
-    seen.objects.stateful_set.update_strategy = match strategy {
+fn hold_rollout(snapshot: &mut Snapshot, strategy: &str, age: i64) {
+    operator_view_mut(snapshot).spec.update_strategy = Some(strategy.into());
+    set_condition(snapshot, "Updated", false, "Updating", "Updating", age);
+    set_condition(snapshot, "Ready", false, "Updating", "Updating", age);
+    snapshot.objects.stateful_set.update_revision = "db-new".into();
+    snapshot.objects.stateful_set.update_strategy = match strategy {
         "RollingUpdate" => UpdateStrategy::RollingUpdate { partition: 2 },
         _ => UpdateStrategy::OnDelete,
     };
 }
 
-/// The field that makes the operator bootstrap db-0.
-fn force(seen: &mut Snapshot) {
-    view_of(seen).spec.force_bootstrap_in = Some("db-0".into());
+/// Sets the field that makes the operator bootstrap db-0.
+fn force_bootstrap(snapshot: &mut Snapshot) {
+    operator_view_mut(snapshot).spec.force_bootstrap_pod = Some("db-0".into());
 }
 
-fn galera_waits(seen: &mut Snapshot) {
-    believe(
-        seen,
+fn set_galera_not_ready(snapshot: &mut Snapshot) {
+    set_condition(
+        snapshot,
         "GaleraReady",
         false,
         "GaleraNotReady",
@@ -194,24 +201,26 @@ fn galera_waits(seen: &mut Snapshot) {
     );
 }
 
-/// db-2 has left; the operator has not noticed.
-fn leave(seen: &mut Snapshot) {
-    galera_of(seen, 2).status.cluster_status = ClusterStatus::Disconnected;
+/// Disconnects db-2, without the operator noticing.
+fn disconnect_last_member(snapshot: &mut Snapshot) {
+    galera_state_mut(snapshot, 2).status.cluster_status = ClusterStatus::Disconnected;
 }
 
-fn start_writable(seen: &mut Snapshot, ordinal: u32) {
-    files_of(seen, ordinal).starts_read_only = Some(false);
+fn start_writable(snapshot: &mut Snapshot, ordinal: u32) {
+    member_files_mut(snapshot, ordinal).starts_read_only = Some(false);
 }
 
-/// So many seconds after the check.
-fn certificate_ends(seen: &mut Snapshot, seconds: i64) {
-    view_of(seen).status.server_certificate_ends = Some(at(seconds));
+/// Makes the server certificate expire `seconds` after the check.
+fn set_certificate_expiry(snapshot: &mut Snapshot, seconds: i64) {
+    operator_view_mut(snapshot)
+        .status
+        .server_certificate_not_after = Some(time_at(seconds));
 }
 
-/// To db-1, for so many seconds.
-fn switch_primary(seen: &mut Snapshot, age: i64) {
-    believe(
-        seen,
+/// Makes the operator report a switchover to db-1 that began `age` seconds ago.
+fn switch_primary(snapshot: &mut Snapshot, age: i64) {
+    set_condition(
+        snapshot,
         "PrimarySwitched",
         false,
         "SwitchPrimary",
@@ -220,82 +229,108 @@ fn switch_primary(seen: &mut Snapshot, age: i64) {
     );
 }
 
-fn scale_out(seen: &mut Snapshot, age: i64) {
-    believe(seen, "ScaledOut", false, "ScalingOut", "Scaling out", age);
+fn scale_out(snapshot: &mut Snapshot, age: i64) {
+    set_condition(
+        snapshot,
+        "ScaledOut",
+        false,
+        "ScalingOut",
+        "Scaling out",
+        age,
+    );
 }
 
-/// Where a scale-out copies from, left behind.
-fn leave_copy(seen: &mut Snapshot) {
-    add_claim(seen, "db-pb-scaleout");
+/// Adds the PVC of the temporary backup that a scale-out leaves behind.
+fn add_scale_out_claim(snapshot: &mut Snapshot) {
+    add_claim(snapshot, "db-pb-scaleout");
 }
 
-fn label(seen: &mut Snapshot, ordinal: u32, value: &str) {
-    pod_of(seen, ordinal).role = RoleLabel::read("k8s.mariadb.com/role", value);
+fn set_role_label(snapshot: &mut Snapshot, ordinal: u32, value: &str) {
+    pod_of(snapshot, ordinal).role_label = RoleLabel::from_label("k8s.mariadb.com/role", value);
 }
 
 #[test]
 fn a_healthy_operator_adds_no_finding() {
-    for seen in [replication(), galera()] {
-        assert_eq!(alarms(&seen), Vec::<&str>::new(), "{:#?}", verdict(&seen));
+    for snapshot in [managed_replication(), managed_galera()] {
+        assert_eq!(
+            warning_codes(&snapshot),
+            Vec::<&str>::new(),
+            "{:#?}",
+            compute_verdict(&snapshot)
+        );
     }
 }
 
 #[test]
 fn what_the_operator_does_after_each_start_is_no_error() {
-    let mut seen = replication();
+    let mut snapshot = managed_replication();
     for ordinal in 1..3 {
-        start_writable(&mut seen, ordinal);
-        server_of(&mut seen, ordinal).binlog.logs_replicated = false;
+        start_writable(&mut snapshot, ordinal);
+        server_report_mut(&mut snapshot, ordinal)
+            .binlog
+            .logs_replica_updates = false;
     }
-    assert_eq!(alarms(&seen), Vec::<&str>::new(), "{:#?}", verdict(&seen));
-    view_of(&mut seen).spec.suspended = true;
-    assert!(codes(&seen).contains("MDB343") && codes(&seen).contains("MDB345"));
+    assert_eq!(
+        warning_codes(&snapshot),
+        Vec::<&str>::new(),
+        "{:#?}",
+        compute_verdict(&snapshot)
+    );
+    operator_view_mut(&mut snapshot).spec.is_suspended = true;
+    assert!(
+        finding_codes(&snapshot).contains("MDB343") && finding_codes(&snapshot).contains("MDB345")
+    );
 }
 
 #[test]
 fn the_bootstrap_file_is_the_operators_own_while_it_recovers() {
-    let mut seen = galera();
-    files_of(&mut seen, 0).bootstrap_switches =
+    let mut snapshot = managed_galera();
+    member_files_mut(&mut snapshot, 0).bootstrap_switches =
         vec!["file /etc/mysql/mariadb.conf.d/1-bootstrap.cnf".into()];
-    assert!(codes(&seen).contains("MDB243"));
-    galera_waits(&mut seen);
-    assert!(!codes(&seen).contains("MDB243"));
+    assert!(finding_codes(&snapshot).contains("MDB243"));
+    set_galera_not_ready(&mut snapshot);
+    assert!(!finding_codes(&snapshot).contains("MDB243"));
 }
 
 #[test]
 fn an_unreadable_object_is_optional_information() {
-    let mut seen = replication();
-    operator_of(&mut seen).view = Fact::Unknown(Why::Forbidden(
+    let mut snapshot = managed_replication();
+    managing_operator_mut(&mut snapshot).view = Fact::Unknown(Why::Forbidden(
         "get mariadbs.k8s.mariadb.com in namespace shop".into(),
     ));
-    assert_eq!(alarms(&seen), Vec::<&str>::new());
-    assert!(codes(&seen).contains("MDB921"));
+    assert_eq!(warning_codes(&snapshot), Vec::<&str>::new());
+    assert!(finding_codes(&snapshot).contains("MDB921"));
 }
 
 #[test]
 fn a_stateful_set_configured_for_galera_is_galera_if_no_server_responds() {
-    let mut seen = healthy_galera();
-    (0..3).for_each(|ordinal| crash(&mut seen, ordinal, "Error", 1));
-    assert!(!codes(&seen).contains("MDB202"));
-    seen.objects.stateful_set.layout.galera_signs = vec!["port: 4567".into()];
-    assert!(codes(&seen).contains("MDB202"), "{:#?}", verdict(&seen));
+    let mut snapshot = healthy_galera();
+    (0..3).for_each(|ordinal| crash_loop(&mut snapshot, ordinal, "Error", 1));
+    assert!(!finding_codes(&snapshot).contains("MDB202"));
+    snapshot.objects.stateful_set.layout.galera_indicators = vec!["port: 4567".into()];
+    assert!(
+        finding_codes(&snapshot).contains("MDB202"),
+        "{:#?}",
+        compute_verdict(&snapshot)
+    );
 }
 
 #[test]
 fn labels_of_a_galera_cluster_are_compared_with_the_operators_primary() {
     let rule = &crate::decide::rules::managers::ROLE_LABEL;
-    let told = |seen: &Snapshot| {
-        verdict(seen)
+    let label_finding = |snapshot: &Snapshot| {
+        compute_verdict(snapshot)
             .findings
             .into_iter()
             .find(|finding| finding.rule == rule)
     };
-    let mut seen = galera();
-    label(&mut seen, 0, "primary");
-    label(&mut seen, 1, "replica");
-    assert_eq!(told(&seen), None);
-    label(&mut seen, 1, "primary");
-    let finding = told(&seen).unwrap();
+
+    let mut snapshot = managed_galera();
+    set_role_label(&mut snapshot, 0, "primary");
+    set_role_label(&mut snapshot, 1, "replica");
+    assert_eq!(label_finding(&snapshot), None);
+    set_role_label(&mut snapshot, 1, "primary");
+    let finding = label_finding(&snapshot).unwrap();
     assert_eq!(
         finding.summary,
         "db-1 is labelled primary, but for the operator db-0 is the primary"
@@ -305,21 +340,22 @@ fn labels_of_a_galera_cluster_are_compared_with_the_operators_primary() {
 
 #[test]
 fn a_certificate_in_a_container_is_reported_by_its_own_validity() {
-    let told = |starts: i64, ends: i64| {
-        let mut seen = healthy_galera();
+    let codes_for = |starts: i64, ends: i64| {
+        let mut snapshot = healthy_galera();
         let path = "/etc/mysql/tls/server.pem".to_owned();
-        files_of(&mut seen, 1).certificate = Some(crate::model::disk::Certificate {
+        member_files_mut(&mut snapshot, 1).certificate = Some(crate::model::disk::Certificate {
             path,
-            starts: at(starts),
-            ends: at(ends),
+            not_before: time_at(starts),
+            not_after: time_at(ends),
         });
-        alarms(&seen)
+        warning_codes(&snapshot)
     };
+
     const DAY: i64 = 86_400;
-    assert_eq!(told(-300 * DAY, 20 * DAY), Vec::<&str>::new());
-    assert_eq!(told(-300 * DAY, 10 * DAY), ["MDB541"]);
-    assert_eq!(told(-300 * DAY, -DAY), ["MDB542"]);
+    assert_eq!(codes_for(-300 * DAY, 20 * DAY), Vec::<&str>::new());
+    assert_eq!(codes_for(-300 * DAY, 10 * DAY), ["MDB541"]);
+    assert_eq!(codes_for(-300 * DAY, -DAY), ["MDB542"]);
     // Made for a day, and as good as new.
-    assert_eq!(told(-3600, 20 * 3600), Vec::<&str>::new());
-    assert_eq!(told(-20 * 3600, 4 * 3600), ["MDB541"]);
+    assert_eq!(codes_for(-3600, 20 * 3600), Vec::<&str>::new());
+    assert_eq!(codes_for(-20 * 3600, 4 * 3600), ["MDB541"]);
 }

@@ -1,7 +1,8 @@
 //! Results of the trials on real servers, for `docs/reliability.md`.
 //!
-//! Each trial that passes leaves a record in the state of its bed. [`update`] adds these to `reliability.json`, which is kept
-//! with the sources, and writes the page from it: its lines are [`rows::ROWS`].
+//! Each trial that passes leaves a record in the state of its bed. [`update_page`] adds these to
+//! `reliability.json`, which is kept with the sources, and writes the page from it: its lines are
+//! [`rows::ROWS`].
 
 mod rows;
 
@@ -14,80 +15,87 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use rows::{ROWS, Row};
+use rows::{ROWS, ReliabilityRow};
 
-/// One trial that passed.
+/// The record of one trial that passed.
 #[derive(Clone, Debug)]
-pub struct Record {
+pub struct TrialRecord {
     /// What went wrong.
     pub fault: String,
     /// The output and the actions of the plugin.
-    pub did: String,
-    /// From the start of the command to its end, or to the awaited state; `None`: there was nothing to wait for.
-    pub took: Option<Duration>,
-    /// Rows that were acknowledged to writers, and found on every member in the end.
-    pub acknowledged: Option<usize>,
+    pub plugin_actions: String,
+    /// From the start of the command to its end, or to the awaited state; `None`: there was nothing
+    /// to wait for.
+    pub duration: Option<Duration>,
+    /// The number of rows that were acknowledged to writers and found on every member at the end.
+    pub acknowledged_rows: Option<usize>,
 }
 
-/// Where a trial ran.
+/// The kind of cluster on which a trial ran.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Place {
-    /// `Galera`, `Replication`.
+pub struct TrialSetup {
+    /// `Galera` or `Replication`.
     pub topology: String,
-    /// `StatefulSet`, `mariadb-operator`, `Bitnami chart`.
+    /// What manages the cluster: `StatefulSet`, `mariadb-operator` or `Bitnami chart`.
     pub source: String,
-    /// `11.8`.
+    /// The MariaDB series, such as `11.8`.
     pub version: String,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct StoredRecord {
     trial: String,
     #[serde(flatten)]
-    place: Place,
+    setup: TrialSetup,
     fault: String,
-    did: String,
+    #[serde(rename = "did")]
+    plugin_actions: String,
     seconds: Option<f32>,
-    acknowledged: Option<usize>,
+    #[serde(rename = "acknowledged")]
+    acknowledged_rows: Option<usize>,
 }
 
-fn file(root: &Path, trial: &str) -> PathBuf {
-    let plain = trial.replace(
+fn record_path(root: &Path, trial: &str) -> PathBuf {
+    let file_stem = trial.replace(
         |c: char| !c.is_ascii_alphanumeric() && c != '.' && c != '_',
         "-",
     );
-    root.join("reliability").join(format!("{plain}.json"))
+    root.join("reliability").join(format!("{file_stem}.json"))
 }
 
-/// Forgets what an earlier run of this trial left.
-pub fn forget(root: &Path, trial: &str) {
-    fs::remove_file(file(root, trial)).ok();
+/// Removes the record of an earlier run of this trial.
+pub fn remove_record(root: &Path, trial: &str) {
+    fs::remove_file(record_path(root, trial)).ok();
 }
 
-/// Keeps the record of a trial.
+/// Saves the record of a trial.
 ///
 /// # Errors
 /// It cannot be written.
-pub fn keep(root: &Path, trial: &str, place: Place, record: Record) -> Result<()> {
-    let Record {
+pub fn save_record(root: &Path, trial: &str, setup: TrialSetup, record: TrialRecord) -> Result<()> {
+    let TrialRecord {
         fault,
-        did,
-        took,
-        acknowledged,
+        plugin_actions,
+        duration,
+        acknowledged_rows,
     } = record;
-    let seconds = took.map(|took| took.as_secs_f32().round());
-    let did = did.split_whitespace().collect::<Vec<_>>().join(" ");
-    let kept = Kept {
+    let seconds = duration.map(|duration| duration.as_secs_f32().round());
+    let plugin_actions = plugin_actions
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    let stored = StoredRecord {
         trial: trial.to_owned(),
-        place,
+        setup,
         fault,
-        did,
+        plugin_actions,
         seconds,
-        acknowledged,
+        acknowledged_rows,
     };
-    let file = file(root, trial);
+
+    let file = record_path(root, trial);
     fs::create_dir_all(file.parent().unwrap_or(root))?;
-    fs::write(&file, serde_json::to_string(&kept)?)
+    fs::write(&file, serde_json::to_string(&stored)?)
         .with_context(|| format!("{} cannot be written", file.display()))
 }
 
@@ -95,34 +103,35 @@ pub fn keep(root: &Path, trial: &str, place: Place, record: Record) -> Result<()
 ///
 /// # Errors
 /// A file cannot be read or written.
-pub fn update(root: &Path) -> Result<()> {
+pub fn update_page(root: &Path) -> Result<()> {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let data = package.join("reliability.json");
-    let merged = merged(
+    let merged = merge_records(
         root,
         &fs::read_to_string(&data).with_context(|| data.display().to_string())?,
     )?;
     fs::write(&data, &merged)?;
     Ok(fs::write(
         package.join("../../docs/reliability.md"),
-        page(&merged)?,
+        render_page(&merged)?,
     )?)
 }
 
-/// `data` with the records under `root`: what a trial came to last counts.
-fn merged(root: &Path, data: &str) -> Result<String> {
-    let before: Vec<Kept> = serde_json::from_str(data)?;
-    let mut by_trial: BTreeMap<String, Kept> = before
+/// Returns `data` merged with the records under `root`; the latest record of a trial wins.
+fn merge_records(root: &Path, data: &str) -> Result<String> {
+    let before: Vec<StoredRecord> = serde_json::from_str(data)?;
+    let mut by_trial: BTreeMap<String, StoredRecord> = before
         .into_iter()
-        .map(|kept| (kept.trial.clone(), kept))
+        .map(|stored| (stored.trial.clone(), stored))
         .collect();
     for entry in fs::read_dir(root.join("reliability")).into_iter().flatten() {
         let path = entry?.path();
-        let kept: Kept = serde_json::from_str(&fs::read_to_string(&path)?)
+        let stored: StoredRecord = serde_json::from_str(&fs::read_to_string(&path)?)
             .with_context(|| path.display().to_string())?;
-        by_trial.insert(kept.trial.clone(), kept);
+        by_trial.insert(stored.trial.clone(), stored);
     }
-    // A record a line: a change of one trial is a change of one line.
+
+    // One record per line, so that a changed trial changes only one line.
     let lines: Vec<String> = by_trial
         .values()
         .map(serde_json::to_string)
@@ -130,10 +139,10 @@ fn merged(root: &Path, data: &str) -> Result<String> {
     Ok(format!("[\n{}\n]\n", lines.join(",\n")))
 }
 
-/// The page, from the data.
-fn page(data: &str) -> Result<String> {
-    let records: Vec<Kept> = serde_json::from_str(data)?;
-    let mut page = HEAD.to_owned();
+/// Renders `docs/reliability.md` from the JSON records.
+fn render_page(data: &str) -> Result<String> {
+    let records: Vec<StoredRecord> = serde_json::from_str(data)?;
+    let mut page = PAGE_HEADER.to_owned();
     let mut heading = "";
     for row in ROWS {
         if row.heading != heading {
@@ -143,40 +152,42 @@ fn page(data: &str) -> Result<String> {
                 "\n## {heading}\n\n| what happens | what the plugin does | tried on | time |\n|---|---|---|---:|\n"
             )?;
         }
-        let own: Vec<&Kept> = records
+
+        let row_records: Vec<&StoredRecord> = records
             .iter()
-            .filter(|record| row.is_of(&record.trial))
+            .filter(|record| row.covers_trial(&record.trial))
             .collect();
-        if !own.is_empty() {
-            writeln!(page, "{}", line(row, &own))?;
+        if !row_records.is_empty() {
+            writeln!(page, "{}", render_row(row, &row_records))?;
         }
     }
     Ok(page)
 }
 
-fn line(row: &Row, records: &[&Kept]) -> String {
+fn render_row(row: &ReliabilityRow, records: &[&StoredRecord]) -> String {
     let mut sources = vec!["StatefulSet", "mariadb-operator", "Bitnami chart"];
-    sources.retain(|source| records.iter().any(|record| record.place.source == *source));
+    sources.retain(|source| records.iter().any(|record| record.setup.source == *source));
     let seconds: Vec<f32> = records.iter().filter_map(|record| record.seconds).collect();
-    let (least, most) = seconds
+    let (shortest, longest) = seconds
         .iter()
-        .fold((f32::MAX, 0_f32), |(least, most), next| {
-            (least.min(*next), most.max(*next))
+        .fold((f32::MAX, 0_f32), |(shortest, longest), next| {
+            (shortest.min(*next), longest.max(*next))
         });
+
     let time = match seconds.len() {
         0 => String::new(),
-        _ if least.total_cmp(&most).is_eq() => format!("{most:.0} s"),
-        _ => format!("{least:.0}–{most:.0} s"),
+        _ if shortest.total_cmp(&longest).is_eq() => format!("{longest:.0} s"),
+        _ => format!("{shortest:.0}–{longest:.0} s"),
     };
     format!(
         "| {} | {} | {} | {time} |",
-        row.what,
-        row.does,
+        row.scenario,
+        row.plugin_behavior,
         sources.join(", ")
     )
 }
 
-const HEAD: &str = "<!-- Written by `cargo bed test --all` from what its trials saw. -->
+const PAGE_HEADER: &str = "<!-- Written by `cargo bed test --all` from what its trials saw. -->
 # Reliability
 
 What the plugin does when something goes wrong, as tried on real clusters of three servers, MariaDB 10.11 and 11.8. In every trial
@@ -190,12 +201,12 @@ Times run from the command to its end, on two cores that carry the whole cluster
 mod tests {
     use super::*;
 
-    const DATA: &str = include_str!("../../../reliability.json");
+    const STORED_RECORDS: &str = include_str!("../../../reliability.json");
 
     #[test]
     fn the_page_is_what_the_data_says() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reliability.md");
-        let page = page(DATA).unwrap();
+        let page = render_page(STORED_RECORDS).unwrap();
         if std::env::var_os("UPDATE_DOCS").is_some() {
             fs::write(&path, &page).unwrap();
         }
@@ -208,16 +219,19 @@ mod tests {
 
     #[test]
     fn each_row_has_a_trial_and_each_trial_at_most_one_row() {
-        let records: Vec<Kept> = serde_json::from_str(DATA).unwrap();
+        let records: Vec<StoredRecord> = serde_json::from_str(STORED_RECORDS).unwrap();
         for row in ROWS {
             assert!(
-                records.iter().any(|record| row.is_of(&record.trial)),
+                records.iter().any(|record| row.covers_trial(&record.trial)),
                 "no trial: {}",
-                row.what
+                row.scenario
             );
         }
         for record in records {
-            let rows = ROWS.iter().filter(|row| row.is_of(&record.trial)).count();
+            let rows = ROWS
+                .iter()
+                .filter(|row| row.covers_trial(&record.trial))
+                .count();
             assert!(rows < 2, "{} is in {rows} rows", record.trial);
         }
     }
@@ -225,32 +239,32 @@ mod tests {
     #[test]
     fn new_records_replace_older_ones_of_the_same_trial() {
         let root = tempfile::tempdir().unwrap();
-        let place = || Place {
+        let setup = || TrialSetup {
             topology: "Galera".to_owned(),
             source: "StatefulSet".to_owned(),
             version: "11.8".to_owned(),
         };
-        let record = |seconds| Record {
+        let record = |seconds| TrialRecord {
             fault: "a fault".to_owned(),
-            did: "what it\ndid".to_owned(),
-            took: Some(Duration::from_secs(seconds)),
-            acknowledged: Some(12),
+            plugin_actions: "what it\ndid".to_owned(),
+            duration: Some(Duration::from_secs(seconds)),
+            acknowledged_rows: Some(12),
         };
-        keep(root.path(), "b::11.8", place(), record(7)).unwrap();
-        keep(root.path(), "c::11.8", place(), record(8)).unwrap();
-        let first = merged(root.path(), "[]").unwrap();
-        keep(root.path(), "b::11.8", place(), record(9)).unwrap();
-        forget(root.path(), "c::11.8");
-        let second = merged(root.path(), &first).unwrap();
-        let records: Vec<Kept> = serde_json::from_str(&second).unwrap();
+        save_record(root.path(), "b::11.8", setup(), record(7)).unwrap();
+        save_record(root.path(), "c::11.8", setup(), record(8)).unwrap();
+        let first = merge_records(root.path(), "[]").unwrap();
+        save_record(root.path(), "b::11.8", setup(), record(9)).unwrap();
+        remove_record(root.path(), "c::11.8");
+        let second = merge_records(root.path(), &first).unwrap();
+        let records: Vec<StoredRecord> = serde_json::from_str(&second).unwrap();
         assert_eq!(
             records
                 .iter()
-                .map(|kept| kept.trial.as_str())
+                .map(|stored| stored.trial.as_str())
                 .collect::<Vec<_>>(),
             ["b::11.8", "c::11.8"]
         );
         assert_eq!(records[0].seconds, Some(9.0));
-        assert_eq!(records[0].did, "what it did");
+        assert_eq!(records[0].plugin_actions, "what it did");
     }
 }

@@ -1,16 +1,17 @@
-//! The lines of `docs/reliability.md`: what happens, what the plugin does, and the trials that show it.
+//! The lines of `docs/reliability.md`: what happens, what the plugin does, and the trials that show
+//! it.
 
-pub struct Row {
+pub struct ReliabilityRow {
     pub heading: &'static str,
-    pub what: &'static str,
-    pub does: &'static str,
+    pub scenario: &'static str,
+    pub plugin_behavior: &'static str,
     /// Names of trials, without source and version.
     trials: &'static [&'static str],
 }
 
-impl Row {
-    /// Whether `trial` (`recover::all_killed::11.8`) shows what this row says.
-    pub fn is_of(&self, trial: &str) -> bool {
+impl ReliabilityRow {
+    /// Whether `trial` (`recover::all_killed::11.8`) is one of this row's trials.
+    pub fn covers_trial(&self, trial: &str) -> bool {
         self.trials.iter().any(|name| {
             trial
                 .strip_prefix(name)
@@ -19,16 +20,16 @@ impl Row {
     }
 }
 
-const OUTAGE: &str = "The whole Galera cluster is down";
-const MEMBERS: &str = "Some members are in trouble";
-const PLANNED: &str = "Planned work";
-const BACKUPS: &str = "Backup and restore";
+const OUTAGE_HEADING: &str = "The whole Galera cluster is down";
+const MEMBERS_HEADING: &str = "Some members are in trouble";
+const PLANNED_WORK_HEADING: &str = "Planned work";
+const BACKUPS_HEADING: &str = "Backup and restore";
 
-pub const ROWS: &[Row] = &[
-    Row {
-        heading: OUTAGE,
-        what: "All servers are killed at once, also while one is behind or during `ALTER TABLE`",
-        does: "`galera recover` stops the crash-looping pods, recovers every position, elects the most advanced member, bootstraps from it and lets the others join",
+pub const ROWS: &[ReliabilityRow] = &[
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "All servers are killed at once, also while one is behind or during `ALTER TABLE`",
+        plugin_behavior: "`galera recover` stops the crash-looping pods, recovers every position, elects the most advanced member, bootstraps from it and lets the others join",
         trials: &[
             "recover::all_killed",
             "recover::rounds",
@@ -37,10 +38,10 @@ pub const ROWS: &[Row] = &[
             "recover::killed_in_ddl",
         ],
     },
-    Row {
-        heading: OUTAGE,
-        what: "The same, while positions are only read",
-        does: "`galera grastate` names the member to bootstrap from, its seqno, and what every other choice would lose",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "The same, while positions are only read",
+        plugin_behavior: "`galera grastate` names the member to bootstrap from, its seqno, and what every other choice would lose",
         trials: &[
             "grastate::crash",
             "grastate::crash_loop",
@@ -48,132 +49,132 @@ pub const ROWS: &[Row] = &[
             "grastate::simultaneous_stop",
         ],
     },
-    Row {
-        heading: OUTAGE,
-        what: "The user chooses the member that is behind",
-        does: "`galera bootstrap` lists the transactions that the member lacks and refuses; it does so only with `--accept-data-loss` and these words",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "The user chooses the member that is behind",
+        plugin_behavior: "`galera bootstrap` lists the transactions that the member lacks and refuses; it does so only with `--accept-data-loss` and these words",
         trials: &["recover::chosen_behind"],
     },
-    Row {
-        heading: OUTAGE,
-        what: "The servers ran with `innodb_flush_log_at_trx_commit` 0 or 2",
-        does: "`galera recover` announces that up to one second of writes may be lost; this is the one case where acknowledged rows were missing (at most 79 of 4712)",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "The servers ran with `innodb_flush_log_at_trx_commit` 0 or 2",
+        plugin_behavior: "`galera recover` announces that up to one second of writes may be lost; this is the one case where acknowledged rows were missing (at most 79 of 4712)",
         trials: &["recover::not_flushed"],
     },
-    Row {
-        heading: OUTAGE,
-        what: "A server dies during an SST, and the others with it",
-        does: "`galera recover` finds the half-copied data directory and never bootstraps from it",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "A server dies during an SST, and the others with it",
+        plugin_behavior: "`galera recover` finds the half-copied data directory and never bootstraps from it",
         trials: &[
             "recover::half_copy",
             "recover::donor_killed",
             "grastate::half_copy",
         ],
     },
-    Row {
-        heading: OUTAGE,
-        what: "One volume holds another history, with the highest seqno",
-        does: "`galera recover` refuses until it is decided which history counts",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "One volume holds another history, with the highest seqno",
+        plugin_behavior: "`galera recover` refuses until it is decided which history counts",
         trials: &["recover::foreign_history", "grastate::foreign_history"],
     },
-    Row {
-        heading: OUTAGE,
-        what: "One member is lost with its node and its volume",
-        does: "`galera recover` refuses until the user accepts that what only this volume held is lost; then the member gets a new volume",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "One member is lost with its node and its volume",
+        plugin_behavior: "`galera recover` refuses until the user accepts that what only this volume held is lost; then the member gets a new volume",
         trials: &[
             "recover::with_its_node",
             "grastate::lost_node",
             "grastate::volume_gone",
         ],
     },
-    Row {
-        heading: OUTAGE,
-        what: "The bootstrap node is killed or evicted during the recovery",
-        does: "`galera recover` reads and elects again, or continues with the members that have joined",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "The bootstrap node is killed or evicted during the recovery",
+        plugin_behavior: "`galera recover` reads and elects again, or continues with the members that have joined",
         trials: &[
             "recover::bootstrap_node_killed",
             "recover::bootstrap_node_evicted",
         ],
     },
-    Row {
-        heading: OUTAGE,
-        what: "Another client scales the set during the recovery",
-        does: "`galera recover` stops and overwrites nothing; `operation resume` completes it",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "Another client scales the set during the recovery",
+        plugin_behavior: "`galera recover` stops and overwrites nothing; `operation resume` completes it",
         trials: &[
             "recover::scaled_from_outside",
             "recover::scaled_to_zero",
             "recover::scaled_and_back",
         ],
     },
-    Row {
-        heading: OUTAGE,
-        what: "A quota or a policy rejects helper pods, or the pod template contains `--wsrep-new-cluster`",
-        does: "`galera recover` refuses before it stops anything",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "A quota or a policy rejects helper pods, or the pod template contains `--wsrep-new-cluster`",
+        plugin_behavior: "`galera recover` refuses before it stops anything",
         trials: &["recover::helpers_refused", "recover::switch_left"],
     },
-    Row {
-        heading: OUTAGE,
-        what: "Clients must not connect before the data was checked",
-        does: "`galera recover --hold-traffic` stops with one member that no Service selects; `operation resume` continues",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "Clients must not connect before the data was checked",
+        plugin_behavior: "`galera recover --hold-traffic` stops with one member that no Service selects; `operation resume` continues",
         trials: &["recover::on_hold"],
     },
-    Row {
-        heading: OUTAGE,
-        what: "mariadb-operator would bootstrap from a member that is behind",
-        does: "`galera recover` suspends the operator, elects, and names the right pod to it",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "mariadb-operator would bootstrap from a member that is behind",
+        plugin_behavior: "`galera recover` suspends the operator, elects, and names the right pod to it",
         trials: &["steering::would_lose", "steering::chosen"],
     },
-    Row {
-        heading: OUTAGE,
-        what: "The same recovery by hand, for comparison",
-        does: "scaling to 0, a pod for each volume that recovers its position, marking one as safe, scaling to 3",
+    ReliabilityRow {
+        heading: OUTAGE_HEADING,
+        scenario: "The same recovery by hand, for comparison",
+        plugin_behavior: "scaling to 0, a pod for each volume that recovers its position, marking one as safe, scaling to 3",
         trials: &["recover::by_hand"],
     },
-    Row {
-        heading: MEMBERS,
-        what: "A server crash-loops, a node is dead, or the PVC of a running pod is being deleted",
-        does: "`status` names the cause within its time limit",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "A server crash-loops, a node is dead, or the PVC of a running pod is being deleted",
+        plugin_behavior: "`status` names the cause within its time limit",
         trials: &[
             "status::member_killed",
             "status::dead_node",
             "status::claim_deleted",
         ],
     },
-    Row {
-        heading: MEMBERS,
-        what: "The network between pods is partitioned",
-        does: "`status` shows which members are in the primary component, and Services that select members outside it",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "The network between pods is partitioned",
+        plugin_behavior: "`status` shows which members are in the primary component, and Services that select members outside it",
         trials: &["status::network_partition_of_pods"],
     },
-    Row {
-        heading: MEMBERS,
-        what: "Two primary components exist (split brain)",
-        does: "`status` names the members of both sides; `rebuild` gives the losing side a full state transfer",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "Two primary components exist (split brain)",
+        plugin_behavior: "`status` names the members of both sides; `rebuild` gives the losing side a full state transfer",
         trials: &["status::split_brain", "rebuild::split_brain_loser"],
     },
-    Row {
-        heading: MEMBERS,
-        what: "`pc.bootstrap` was run on the wrong side of a network partition",
-        does: "`galera recover` refuses to continue with it, and recovers the side that holds more",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "`pc.bootstrap` was run on the wrong side of a network partition",
+        plugin_behavior: "`galera recover` refuses to continue with it, and recovers the side that holds more",
         trials: &[
             "recover::wrong_one_bootstrapped",
             "recover::wrong_one_killed",
         ],
     },
-    Row {
-        heading: MEMBERS,
-        what: "A short network partition, a frozen server, or members that outvote the dead ones",
-        does: "`galera recover` forces nothing: the cluster heals by itself",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "A short network partition, a frozen server, or members that outvote the dead ones",
+        plugin_behavior: "`galera recover` forces nothing: the cluster heals by itself",
         trials: &[
             "recover::two_halves",
             "recover::frozen",
             "recover::heavy_member",
         ],
     },
-    Row {
-        heading: MEMBERS,
-        what: "A member's data is damaged or differs from that of the others",
-        does: "`rebuild` replaces its data by an SST",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "A member's data is damaged or differs from that of the others",
+        plugin_behavior: "`rebuild` replaces its data by an SST",
         trials: &[
             "status::zombie",
             "rebuild::zombie",
@@ -183,16 +184,16 @@ pub const ROWS: &[Row] = &[
             "rebuild::crash_loop",
         ],
     },
-    Row {
-        heading: MEMBERS,
-        what: "A node is lost, and a member's volume with it",
-        does: "`rebuild --new-volume` brings the member back on a new volume",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "A node is lost, and a member's volume with it",
+        plugin_behavior: "`rebuild --new-volume` brings the member back on a new volume",
         trials: &["rebuild::lost_volume", "rebuild::node_out_of_service"],
     },
-    Row {
-        heading: MEMBERS,
-        what: "The primary hangs, crash-loops, is deleted or partitioned from its replicas, or its node is off",
-        does: "`failover` promotes the replica that has received most (time: until it is writable). The transactions that it saves to a file are exactly those that are missing",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "The primary hangs, crash-loops, is deleted or partitioned from its replicas, or its node is off",
+        plugin_behavior: "`failover` promotes the replica that has received most (time: until it is writable). The transactions that it saves to a file are exactly those that are missing",
         trials: &[
             "failover::hung",
             "failover::killed",
@@ -201,10 +202,10 @@ pub const ROWS: &[Row] = &[
             "failover::node_off",
         ],
     },
-    Row {
-        heading: MEMBERS,
-        what: "A replica or a former primary has transactions of its own, follows the wrong server, or has lost its volume",
-        does: "`rebuild` gives it a copy of another server, or names the commands that must come first",
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "A replica or a former primary has transactions of its own, follows the wrong server, or has lost its volume",
+        plugin_behavior: "`rebuild` gives it a copy of another server, or names the commands that must come first",
         trials: &[
             "replica::diverged",
             "replica::lost_volume",
@@ -214,16 +215,16 @@ pub const ROWS: &[Row] = &[
             "failover::of_two",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "`stop`, also by two users at once, then `start`",
-        does: "stops the members in order and checks that the last one holds everything; `start` bootstraps from exactly that one",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "`stop`, also by two users at once, then `start`",
+        plugin_behavior: "stops the members in order and checks that the last one holds everything; `start` bootstraps from exactly that one",
         trials: &["operations::stop_and_start", "operations::two_at_once"],
     },
-    Row {
-        heading: PLANNED,
-        what: "The plugin is killed during `stop`, `start`, `upgrade`, `switchover` or `scale`",
-        does: "`operation resume` completes it, `operation abort` reverts it",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "The plugin is killed during `stop`, `start`, `upgrade`, `switchover` or `scale`",
+        plugin_behavior: "`operation resume` completes it, `operation abort` reverts it",
         trials: &[
             "operations::killed_and_resumed",
             "operations::killed_and_taken_back",
@@ -234,10 +235,10 @@ pub const ROWS: &[Row] = &[
             "scale::killed",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "`restart`, or `upgrade` with partition 2, 1, 0",
-        does: "replaces one pod at a time, the primary last",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "`restart`, or `upgrade` with partition 2, 1, 0",
+        plugin_behavior: "replaces one pod at a time, the primary last",
         trials: &[
             "upgrade::by_partition",
             "upgrade::next_series",
@@ -247,16 +248,16 @@ pub const ROWS: &[Row] = &[
             "upgrade::primary_elsewhere",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "The new image does not start, or its server hangs",
-        does: "stops at the first pod; `operation abort` brings the old image back",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "The new image does not start, or its server hangs",
+        plugin_behavior: "stops at the first pod; `operation abort` brings the old image back",
         trials: &["upgrade::does_not_come_up", "disturbed::never_synced"],
     },
-    Row {
-        heading: PLANNED,
-        what: "During an upgrade a node dies or is drained, pods are deleted, or another client changes the set",
-        does: "waits until all servers are healthy, or stops without overwriting anything, and can be resumed",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "During an upgrade a node dies or is drained, pods are deleted, or another client changes the set",
+        plugin_behavior: "waits until all servers are healthy, or stops without overwriting anything, and can be resumed",
         trials: &[
             "disturbed::node_lost",
             "disturbed::drained",
@@ -265,10 +266,10 @@ pub const ROWS: &[Row] = &[
             "disturbed::scaled",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "Services select a role label; replication is semi-synchronous and has two domains; a replica is delayed, has two sources, or was rebuilt",
-        does: "`switchover` moves labels, semi-sync and scheduled events, and promotes only a replica with the same data and the required binary log",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "Services select a role label; replication is semi-synchronous and has two domains; a replica is delayed, has two sources, or was rebuilt",
+        plugin_behavior: "`switchover` moves labels, semi-sync and scheduled events, and promotes only a replica with the same data and the required binary log",
         trials: &[
             "switchover::labels_and_semi_sync",
             "switchover::other_replicas",
@@ -276,28 +277,28 @@ pub const ROWS: &[Row] = &[
             "switchover::events_and_services",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "The primary has a locked table or a long statement, or another user runs `switchover`",
-        does: "`switchover` refuses before clients have to wait",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "The primary has a locked table or a long statement, or another user runs `switchover`",
+        plugin_behavior: "`switchover` refuses before clients have to wait",
         trials: &["switchover::busy_primary", "switchover::two_at_once"],
     },
-    Row {
-        heading: PLANNED,
-        what: "`switchover`, fifty times in a row under load",
-        does: "moves the primary and its clients and keeps every acknowledged row; clients cannot write for about a second at most each time",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "`switchover`, fifty times in a row under load",
+        plugin_behavior: "moves the primary and its clients and keeps every acknowledged row; clients cannot write for about a second at most each time",
         trials: &["switchover::in_turn", "switchover::fifty_times"],
     },
-    Row {
-        heading: PLANNED,
-        what: "Clients of a Galera cluster keep their connections to the old member after a `switchover`",
-        does: "`--drain` closes them, each after its transaction; they connect to the new member",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "Clients of a Galera cluster keep their connections to the old member after a `switchover`",
+        plugin_behavior: "`--drain` closes them, each after its transaction; they connect to the new member",
         trials: &["switchover::drained"],
     },
-    Row {
-        heading: PLANNED,
-        what: "`scale` from 3 to 5 to 3 to 1 and back",
-        does: "adds and removes one member at a time, copies the data for a new replica, and keeps every volume",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "`scale` from 3 to 5 to 3 to 1 and back",
+        plugin_behavior: "adds and removes one member at a time, copies the data for a new replica, and keeps every volume",
         trials: &[
             "scale::out_and_in",
             "scale::when_scaled_delete",
@@ -306,62 +307,62 @@ pub const ROWS: &[Row] = &[
             "scale::replicas_come_and_go",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "A volume of an earlier member holds transactions that the cluster lacks",
-        does: "`scale` and `pvc prune` refuse to use or delete it, and list them",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "A volume of an earlier member holds transactions that the cluster lacks",
+        plugin_behavior: "`scale` and `pvc prune` refuse to use or delete it, and list them",
         trials: &[
             "scale::stale_volumes",
             "scale::half_left_over",
             "scale::former_primary",
         ],
     },
-    Row {
-        heading: PLANNED,
-        what: "`kubectl set image` instead of `upgrade`, for comparison",
-        does: "Galera: failed statements; replication: the primary comes back read-only and stays so until you change it",
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "`kubectl set image` instead of `upgrade`, for comparison",
+        plugin_behavior: "Galera: failed statements; replication: the primary comes back read-only and stays so until you change it",
         trials: &["upgrade::plain_way"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "A backup is made under load and restored; the plugin is killed during a restore",
-        does: "the backup has every row that was acknowledged before it began; what a restore replaces is saved, and `operation abort` brings it back",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "A backup is made under load and restored; the plugin is killed during a restore",
+        plugin_behavior: "the backup has every row that was acknowledged before it began; what a restore replaces is saved, and `operation abort` brings it back",
         trials: &["backup::there_and_back", "backup::killed"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "A database has emojis, values of 12 MB, versioned tables, events, MyISAM tables and a view that cannot be read",
-        does: "a restore brings everything back on every server, except the view, which `backup create` names",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "A database has emojis, values of 12 MB, versioned tables, events, MyISAM tables and a view that cannot be read",
+        plugin_behavior: "a restore brings everything back on every server, except the view, which `backup create` names",
         trials: &["contents::unusual"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "A table is dropped, and an earlier physical backup or snapshot is restored",
-        does: "with binary logs, restores every row that was acknowledged until the second before",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "A table is dropped, and an earlier physical backup or snapshot is restored",
+        plugin_behavior: "with binary logs, restores every row that was acknowledged until the second before",
         trials: &["backup::to_a_second", "restore::snapshot"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "The server, the plugin, the Job, its node or the object store is killed during a backup; the volume is full, the key wrong, the certificate expired, or a dump cut",
-        does: "no partial backup counts or is restored, and no lock remains",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "The server, the plugin, the Job, its node or the object store is killed during a backup; the volume is full, the key wrong, the certificate expired, or a dump cut",
+        plugin_behavior: "no partial backup counts or is restored, and no lock remains",
         trials: &["backup::cut", "backup_faults", "restore::dump_by_hand"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "mariadb-operator is asked for a backup that one of its objects describes",
-        does: "waits for its end, reports a failure, and restores its dumps, physical backups and snapshots",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "mariadb-operator is asked for a backup that one of its objects describes",
+        plugin_behavior: "waits for its end, reports a failure, and restores its dumps, physical backups and snapshots",
         trials: &["backup::by_the_operator"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "Rows of one server are changed behind the back of the others, while clients write",
-        does: "`verify-data` names exactly these rows",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "Rows of one server are changed behind the back of the others, while clients write",
+        plugin_behavior: "`verify-data` names exactly these rows",
         trials: &["verify::differences"],
     },
-    Row {
-        heading: BACKUPS,
-        what: "The files of a backup are restored under load, or while no server starts and the plugin is killed",
-        does: "`restore --method physical` replaces all data directories; the archive of the old data has every row that was acknowledged until the stop",
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "The files of a backup are restored under load, or while no server starts and the plugin is killed",
+        plugin_behavior: "`restore --method physical` replaces all data directories; the archive of the old data has every row that was acknowledged until the stop",
         trials: &["restore::there_and_back", "restore::destroyed"],
     },
 ];

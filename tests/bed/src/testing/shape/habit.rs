@@ -1,30 +1,31 @@
-//! Sets as other people write them by hand: each has one habit of its own.
+//! Hand-written StatefulSets that each differ from the plain one in one way.
 
 use serde_json::{Value, json};
 
 use super::{
-    CLIENT_SERVICE, DATADIR, ELSEWHERE, FILES, Kind, Layout, NAME, PASSWORDS, Plain, Shape,
+    CLIENT_SERVICE, CLUSTER_NAME, CUSTOM_DATADIR, ClusterKind, ClusterShape, DEFAULT_DATADIR,
+    PASSWORD_DIR, PASSWORD_SECRET, PlainOptions, PodLayout,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Habit {
-    /// The container has a name of its own.
-    Container,
-    /// The server has another port.
-    Port,
-    /// The data directory is elsewhere, by an argument in the start script.
+    /// The server's container has a custom name.
+    CustomContainerName,
+    /// The server listens on a custom port.
+    CustomPort,
+    /// A custom data directory is set by an argument in the start script.
     DatadirArgument,
-    /// The data directory is elsewhere, by the configuration file.
+    /// A custom data directory is set in the configuration file.
     DatadirConfig,
     /// The first ordinal is not 0.
-    Ordinals,
+    OffsetOrdinals,
     /// The server is a child of a shell, which stays PID 1.
-    Wrapper,
+    ShellWrapper,
     /// Another container comes before the server's.
     Sidecar,
     /// The environment names a file with the password.
     PasswordFile,
-    /// The environment leads to no password, and every account requires one.
+    /// No password can be found through the environment, and every account requires one.
     NoPassword,
     /// Accounts over TCP need TLS.
     TlsRequired,
@@ -42,14 +43,14 @@ impl Habit {
     /// The name of the StatefulSet that [`Self::SecondSet`] adds.
     pub const SECOND_SET: &str = "other";
 
-    /// Those that `status` is tried on. The others only show in an operation.
+    /// The habits that `status` is tested on. The others only matter in an operation.
     pub const ALL: [Self; 11] = [
-        Self::Container,
-        Self::Port,
+        Self::CustomContainerName,
+        Self::CustomPort,
         Self::DatadirArgument,
         Self::DatadirConfig,
-        Self::Ordinals,
-        Self::Wrapper,
+        Self::OffsetOrdinals,
+        Self::ShellWrapper,
         Self::Sidecar,
         Self::PasswordFile,
         Self::NoPassword,
@@ -60,12 +61,12 @@ impl Habit {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Container => "container",
-            Self::Port => "port",
+            Self::CustomContainerName => "container",
+            Self::CustomPort => "port",
             Self::DatadirArgument => "datadir_argument",
             Self::DatadirConfig => "datadir_config",
-            Self::Ordinals => "ordinals",
-            Self::Wrapper => "wrapper",
+            Self::OffsetOrdinals => "ordinals",
+            Self::ShellWrapper => "wrapper",
             Self::Sidecar => "sidecar",
             Self::PasswordFile => "password_file",
             Self::NoPassword => "no_password",
@@ -77,40 +78,43 @@ impl Habit {
         }
     }
 
-    /// One server shows most of them.
-    pub(super) fn kind(self) -> Kind {
+    /// The kind of cluster for this habit; a single server is enough for most.
+    pub(super) fn kind(self) -> ClusterKind {
         if matches!(
             self,
-            Self::Ordinals | Self::SecondSet | Self::InitNeedsMember | Self::ShortLiveness
+            Self::OffsetOrdinals | Self::SecondSet | Self::InitNeedsMember | Self::ShortLiveness
         ) {
-            Kind::Galera
+            ClusterKind::Galera
         } else {
-            Kind::Single
+            ClusterKind::Single
         }
     }
 
-    pub(super) fn layout(self) -> Layout {
-        let usual = Layout::default();
+    pub(super) fn layout(self) -> PodLayout {
+        let default_layout = PodLayout::default();
         match self {
-            Self::Container => Layout {
+            Self::CustomContainerName => PodLayout {
                 container: "database",
-                ..usual
+                ..default_layout
             },
-            Self::Port => Layout {
+            Self::CustomPort => PodLayout {
                 port: 3307,
-                ..usual
+                ..default_layout
             },
-            Self::DatadirArgument | Self::DatadirConfig => Layout {
-                datadir: ELSEWHERE,
-                ..usual
+            Self::DatadirArgument | Self::DatadirConfig => PodLayout {
+                datadir: CUSTOM_DATADIR,
+                ..default_layout
             },
-            Self::Ordinals => Layout { first: 3, ..usual },
-            _ => usual,
+            Self::OffsetOrdinals => PodLayout {
+                first_ordinal: 3,
+                ..default_layout
+            },
+            _ => default_layout,
         }
     }
 
-    pub(super) fn objects(self, shape: &Shape) -> Vec<Value> {
-        let mut objects = Plain::default().objects(shape);
+    pub(super) fn objects(self, shape: &ClusterShape) -> Vec<Value> {
+        let mut objects = PlainOptions::default().objects(shape);
         for object in &mut objects {
             match object["kind"].as_str() {
                 Some("ConfigMap") => self.change_config(&mut object["data"]),
@@ -118,6 +122,7 @@ impl Habit {
                 _ => {}
             }
         }
+
         if self == Self::SecondSet {
             let first = objects
                 .iter()
@@ -129,8 +134,8 @@ impl Habit {
 
     fn change_config(self, files: &mut Value) {
         let line = match self {
-            Self::Port => "port=3307\n".to_owned(),
-            Self::DatadirConfig => format!("datadir={ELSEWHERE}\n"),
+            Self::CustomPort => "port=3307\n".to_owned(),
+            Self::DatadirConfig => format!("datadir={CUSTOM_DATADIR}\n"),
             Self::TlsRequired => "require_secure_transport=ON\n".to_owned(),
             _ => String::new(),
         };
@@ -138,15 +143,14 @@ impl Habit {
             "{}{line}",
             files["db.cnf"].as_str().unwrap_or_default()
         ));
+
         let script = files["start.sh"].as_str().unwrap_or_default();
-        let (server, file) = (
-            "exec docker-entrypoint.sh mariadbd",
-            format!("MARIADB_ROOT_PASSWORD_FILE={FILES}/root"),
-        );
+        let server = "exec docker-entrypoint.sh mariadbd";
+        let file = format!("MARIADB_ROOT_PASSWORD_FILE={PASSWORD_DIR}/root");
         files["start.sh"] = json!(match self {
-            Self::DatadirArgument => script.replace(server, &format!("{server} --datadir={ELSEWHERE}")),
+            Self::DatadirArgument => script.replace(server, &format!("{server} --datadir={CUSTOM_DATADIR}")),
             Self::NoPassword => script.replace(server, &format!("{file} {server}")),
-            Self::Wrapper => script.replace(
+            Self::ShellWrapper => script.replace(
                 &format!("{server}\n"),
                 "docker-entrypoint.sh mariadbd &\nserver=$!\ntrap 'kill $server' TERM INT\nwait $server || wait $server\n",
             ),
@@ -155,28 +159,30 @@ impl Habit {
     }
 
     fn change_set(self, set: &mut Value) {
-        if self == Self::Ordinals {
-            set["ordinals"] = json!({"start": self.layout().first});
+        if self == Self::OffsetOrdinals {
+            set["ordinals"] = json!({"start": self.layout().first_ordinal});
         }
         if self == Self::EmptyDir {
             set["volumeClaimTemplates"] = json!([]);
         }
+
         let pod = &mut set["template"]["spec"];
         let server = &mut pod["containers"][0];
-        if self.layout().datadir != DATADIR {
+        if self.layout().datadir != DEFAULT_DATADIR {
             server["volumeMounts"][0]["mountPath"] = json!("/srv/mariadb");
         }
+
         match self {
             Self::PasswordFile | Self::NoPassword => {
-                without_password(&mut pod["containers"][0]);
-                push(
+                remove_password_from_env(&mut pod["containers"][0]);
+                push_item(
                     &mut pod["volumes"],
-                    json!({"name": "passwords", "secret": {"secretName": PASSWORDS, "defaultMode": 0o444}}),
+                    json!({"name": "passwords", "secret": {"secretName": PASSWORD_SECRET, "defaultMode": 0o444}}),
                 );
             }
-            Self::EmptyDir => push(
+            Self::EmptyDir => push_item(
                 &mut pod["volumes"],
-                json!({"name": self.layout().claim, "emptyDir": {}}),
+                json!({"name": self.layout().claim_name, "emptyDir": {}}),
             ),
             Self::InitNeedsMember => add_waiting_init_container(pod),
             Self::ShortLiveness => {
@@ -184,21 +190,24 @@ impl Habit {
                 server["livenessProbe"]["initialDelaySeconds"] = json!(25);
                 server["livenessProbe"]["periodSeconds"] = json!(5);
             }
-            Self::Sidecar => pod["containers"] = json!([sleeper("beside"), server.clone()]),
+            Self::Sidecar => {
+                pod["containers"] = json!([sleeper_container("beside"), server.clone()]);
+            }
             _ => {}
         }
+
         if self == Self::PasswordFile {
-            let named =
-                json!({"name": "MARIADB_ROOT_PASSWORD_FILE", "value": format!("{FILES}/root")});
-            push(&mut pod["containers"][0]["env"], named);
+            let password_file_variable = json!({"name": "MARIADB_ROOT_PASSWORD_FILE", "value": format!("{PASSWORD_DIR}/root")});
+            push_item(&mut pod["containers"][0]["env"], password_file_variable);
         }
     }
 }
 
-/// It shares a volume with the server, so that helper pods run it, too.
+/// Adds an init container that waits for a Ready member. It shares a volume with the server, so
+/// that helper pods run it, too.
 fn add_waiting_init_container(pod: &mut Value) {
     let script = format!(
-        "[ \"$(hostname)\" = {NAME}-0 ] || timeout 3 bash -c 'exec 3<>/dev/tcp/{CLIENT_SERVICE}/3306' 2>/dev/null \
+        "[ \"$(hostname)\" = {CLUSTER_NAME}-0 ] || timeout 3 bash -c 'exec 3<>/dev/tcp/{CLIENT_SERVICE}/3306' 2>/dev/null \
          || {{ echo 'no member is Ready'; exit 1; }}"
     );
     let mount = json!({"name": "prepared", "mountPath": "/prepared"});
@@ -214,8 +223,8 @@ fn add_waiting_init_container(pod: &mut Value) {
         .unwrap_or_default();
     init_containers.push(init);
     pod["initContainers"] = json!(init_containers);
-    push(&mut pod["containers"][0]["volumeMounts"], mount);
-    push(
+    push_item(&mut pod["containers"][0]["volumeMounts"], mount);
+    push_item(
         &mut pod["volumes"],
         json!({"name": "prepared", "emptyDir": {}}),
     );
@@ -238,8 +247,9 @@ fn second_set(first: &Value) -> [Value; 2] {
     [service, set]
 }
 
-/// The password comes from a file; the image's own health check needs none.
-fn without_password(server: &mut Value) {
+/// Removes the root password from the environment and mounts it as a file. The probes use the
+/// image's own health check, which needs no password.
+fn remove_password_from_env(server: &mut Value) {
     if let Some(env) = server["env"].as_array_mut() {
         env.retain(|variable| variable["name"] != "MARIADB_ROOT_PASSWORD");
     }
@@ -247,22 +257,22 @@ fn without_password(server: &mut Value) {
         server[probe]["exec"]["command"] =
             json!(["healthcheck.sh", "--connect", "--innodb_initialized"]);
     }
-    push(
+    push_item(
         &mut server["volumeMounts"],
-        json!({"name": "passwords", "mountPath": FILES}),
+        json!({"name": "passwords", "mountPath": PASSWORD_DIR}),
     );
 }
 
-/// A container that only waits for its end.
-pub(super) fn sleeper(name: &str) -> Value {
+/// A container that only sleeps until it is terminated.
+pub(super) fn sleeper_container(name: &str) -> Value {
     json!({
         "name": name, "image": "bed.local/busybox:1", "imagePullPolicy": "IfNotPresent",
         "command": ["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1; done"],
     })
 }
 
-/// Adds to a list of the set's; a set without that list is a mistake that the tests of the shapes find.
-pub(super) fn push(list: &mut Value, item: Value) {
+/// Appends to a JSON array. A missing array is a mistake that the tests of the shapes find.
+pub(super) fn push_item(list: &mut Value, item: Value) {
     if let Some(list) = list.as_array_mut() {
         list.push(item);
     }

@@ -1,4 +1,5 @@
-//! The shape of a test cluster: who manages it, and its Kubernetes objects as users of that kind write them.
+//! The shape of a test cluster: who manages it, and its Kubernetes objects as users of that kind
+//! write them.
 
 mod bitnami;
 pub mod habit;
@@ -11,29 +12,31 @@ use std::fmt;
 use serde_json::{Value, json};
 
 pub use habit::Habit;
-pub use mix::Mix;
-pub use plain::{Plain, Readiness, Start};
+pub use mix::HabitMix;
+pub use plain::{GaleraStart, PlainOptions, ReadinessCheck};
 
-/// Name of the StatefulSet and of whatever it belongs to: the operator's object, the chart's release.
-pub const NAME: &str = "db";
-/// Service of the clients of a plain cluster; for replication it follows the pod that is primary at first.
+/// The name of the StatefulSet, and of the operator's object or the chart's release that it belongs
+/// to.
+pub const CLUSTER_NAME: &str = "db";
+/// The client Service of a plain cluster. With replication, it selects the initial primary.
 pub const CLIENT_SERVICE: &str = "db-client";
 /// Account of the writers, known on every kind of cluster.
-pub const WRITER: &str = "writer";
+pub const WRITER_USER: &str = "writer";
 /// Database of the writers.
-pub const DATABASE: &str = "trial";
-/// The secret of every cluster.
-const PASSWORDS: &str = "db-passwords";
+pub const WRITER_DATABASE: &str = "trial";
+/// The name of the Secret with the passwords of a cluster.
+const PASSWORD_SECRET: &str = "db-passwords";
 
-/// The folder that hand-written sets and the operator give the server.
-const DATADIR: &str = "/var/lib/mysql";
-/// Where the data are for those who do not keep them in the usual place: the volume is mounted one level above.
-const ELSEWHERE: &str = "/srv/mariadb/mysql";
-/// Where the secret is mounted by those who hand passwords over in files.
-const FILES: &str = "/run/passwords";
+/// The data directory of hand-written StatefulSets and of the operator.
+const DEFAULT_DATADIR: &str = "/var/lib/mysql";
+/// The data directory of shapes that do not use the default. The volume is mounted one level above
+/// it.
+const CUSTOM_DATADIR: &str = "/srv/mariadb/mysql";
+/// The mount path of the Secret, in shapes that pass passwords as files.
+const PASSWORD_DIR: &str = "/run/passwords";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ClusterKind {
     Galera,
     /// GTID replication: ordinal 0 is the primary at first.
     Replication,
@@ -44,12 +47,12 @@ pub enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Version {
+pub enum MariadbSeries {
     V10_11,
     V11_8,
 }
 
-impl fmt::Display for Version {
+impl fmt::Display for MariadbSeries {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
             Self::V10_11 => "10.11",
@@ -60,58 +63,58 @@ impl fmt::Display for Version {
 
 /// Who wrote the StatefulSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
-    /// A careful user, by hand.
-    Plain(Plain),
-    /// A user with a habit of their own.
+pub enum ManifestSource {
+    /// Written by hand, following good practice.
+    Plain(PlainOptions),
+    /// Written by hand, with one unusual habit.
     Habit(Habit),
-    /// A user with several.
-    Mix(Mix),
+    /// Written by hand, with a combination of habits.
+    Mix(HabitMix),
     /// mariadb-operator, from an object of its own.
     Operator,
     /// An imitation of one of Bitnami's charts.
     Bitnami,
 }
 
+/// The description of a test cluster, from which its Kubernetes objects are generated.
 #[derive(Clone, Debug)]
-pub struct Shape {
-    pub source: Source,
-    pub kind: Kind,
-    pub version: Version,
+pub struct ClusterShape {
+    pub source: ManifestSource,
+    pub kind: ClusterKind,
+    pub version: MariadbSeries,
     pub members: u32,
     /// `bed-dir`: a directory; `bed-ext4`: a file system of exactly `size`.
     pub storage_class: &'static str,
     pub size: &'static str,
 }
 
-/// Where a shape has what a test needs to find in its pods.
+/// The names, paths and port that a test needs to find in the pods of a shape.
 #[derive(Clone, Copy, Debug)]
-pub struct Layout {
+pub struct PodLayout {
     /// The container that runs the server.
     pub container: &'static str,
-    /// The template of the data volumes' claims.
-    pub claim: &'static str,
+    /// The name of the volumeClaimTemplate for the data.
+    pub claim_name: &'static str,
     pub datadir: &'static str,
     pub port: u16,
-    /// The first ordinal.
-    pub first: u32,
+    pub first_ordinal: u32,
 }
 
-impl Default for Layout {
+impl Default for PodLayout {
     fn default() -> Self {
         Self {
             container: "mariadb",
-            claim: "data",
-            datadir: DATADIR,
+            claim_name: "data",
+            datadir: DEFAULT_DATADIR,
             port: 3306,
-            first: 0,
+            first_ordinal: 0,
         }
     }
 }
 
-impl Shape {
-    fn of(source: Source, kind: Kind, version: Version) -> Self {
-        let members = if kind == Kind::Single { 1 } else { 3 };
+impl ClusterShape {
+    fn with_defaults(source: ManifestSource, kind: ClusterKind, version: MariadbSeries) -> Self {
+        let members = if kind == ClusterKind::Single { 1 } else { 3 };
         Self {
             source,
             kind,
@@ -122,117 +125,120 @@ impl Shape {
         }
     }
 
-    /// A careful user's set.
+    /// A plain StatefulSet, written by hand following good practice.
     #[must_use]
-    pub fn new(kind: Kind, version: Version) -> Self {
-        Self::plain(Plain::default(), kind, version)
+    pub fn new(kind: ClusterKind, version: MariadbSeries) -> Self {
+        Self::plain(PlainOptions::default(), kind, version)
     }
 
     #[must_use]
-    pub fn plain(plain: Plain, kind: Kind, version: Version) -> Self {
-        Self::of(Source::Plain(plain), kind, version)
+    pub fn plain(plain: PlainOptions, kind: ClusterKind, version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Plain(plain), kind, version)
     }
 
     #[must_use]
-    pub fn habit(habit: Habit, version: Version) -> Self {
-        Self::of(Source::Habit(habit), habit.kind(), version)
+    pub fn habit(habit: Habit, version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Habit(habit), habit.kind(), version)
     }
 
-    /// One of the combinations of habits.
+    /// The combination of habits with this number.
     #[must_use]
-    pub fn mix(number: u64, version: Version) -> Self {
-        let (mix, kind, members) = Mix::nth(number);
+    pub fn mix(number: u64, version: MariadbSeries) -> Self {
+        let (mix, kind, members) = HabitMix::nth(number);
         Self {
             members,
-            ..Self::of(Source::Mix(mix), kind, version)
+            ..Self::with_defaults(ManifestSource::Mix(mix), kind, version)
         }
     }
 
-    /// Galera or replication.
+    /// A Galera or replication cluster managed by mariadb-operator.
     #[must_use]
-    pub fn operator(kind: Kind, version: Version) -> Self {
-        Self::of(Source::Operator, kind, version)
+    pub fn operator(kind: ClusterKind, version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Operator, kind, version)
     }
 
-    /// Like the chart `mariadb-galera`.
+    /// A cluster as Bitnami's chart `mariadb-galera` renders it.
     #[must_use]
-    pub fn bitnami(version: Version) -> Self {
-        Self::of(Source::Bitnami, Kind::Galera, version)
+    pub fn bitnami(version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Bitnami, ClusterKind::Galera, version)
     }
 
-    /// Like the chart `mariadb`, with a single server.
+    /// A single server as Bitnami's chart `mariadb` renders it.
     #[must_use]
-    pub fn bitnami_single(version: Version) -> Self {
-        Self::of(Source::Bitnami, Kind::Single, version)
+    pub fn bitnami_single(version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Bitnami, ClusterKind::Single, version)
     }
 
-    /// `operator_galera`; a plain one is called by its kind.
+    /// The shape's name in trials, such as `operator_galera`. A plain shape is named after its
+    /// kind.
     #[must_use]
     pub fn name(&self) -> String {
         let kind = format!("{:?}", self.kind).to_lowercase();
         match self.source {
-            Source::Plain(_) => kind,
-            Source::Habit(habit) => format!("habit_{}", habit.name()),
-            Source::Mix(_) => format!("mix_{kind}"),
-            Source::Operator => format!("operator_{kind}"),
-            Source::Bitnami if self.kind == Kind::Galera => "bitnami".to_owned(),
-            Source::Bitnami => format!("bitnami_{kind}"),
+            ManifestSource::Plain(_) => kind,
+            ManifestSource::Habit(habit) => format!("habit_{}", habit.name()),
+            ManifestSource::Mix(_) => format!("mix_{kind}"),
+            ManifestSource::Operator => format!("operator_{kind}"),
+            ManifestSource::Bitnami if self.kind == ClusterKind::Galera => "bitnami".to_owned(),
+            ManifestSource::Bitnami => format!("bitnami_{kind}"),
         }
     }
 
     #[must_use]
-    pub fn layout(&self) -> Layout {
+    pub fn layout(&self) -> PodLayout {
         match self.source {
-            Source::Plain(_) => Layout::default(),
-            Source::Habit(habit) => habit.layout(),
-            Source::Mix(mix) => mix.layout(),
-            Source::Operator => operator::LAYOUT,
-            Source::Bitnami => bitnami::layout(self),
+            ManifestSource::Plain(_) => PodLayout::default(),
+            ManifestSource::Habit(habit) => habit.layout(),
+            ManifestSource::Mix(mix) => mix.layout(),
+            ManifestSource::Operator => operator::POD_LAYOUT,
+            ManifestSource::Bitnami => bitnami::layout(self),
         }
     }
 
-    /// What a user of the plugin calls it.
+    /// The cluster as an argument of the plugin, such as `sts/db`.
     #[must_use]
     pub fn target(&self) -> String {
-        let kind = if self.source == Source::Operator {
+        let kind = if self.source == ManifestSource::Operator {
             "mariadb"
         } else {
             "sts"
         };
-        format!("{kind}/{NAME}")
+        format!("{kind}/{CLUSTER_NAME}")
     }
 
-    /// The whole cluster, in the order of creation; `secrets` end in one `Secret` and nowhere else.
+    /// All objects of the cluster, in the order of creation. `secrets` appear in one Secret and
+    /// nowhere else.
     #[must_use]
-    pub fn objects(&self, secrets: &Secrets) -> Vec<Value> {
+    pub fn objects(&self, secrets: &ClusterPasswords) -> Vec<Value> {
         let secret = json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": PASSWORDS},
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": PASSWORD_SECRET},
             "stringData": {"root": secrets.root, "writer": secrets.writer, "replication": secrets.replication},
         });
         let mut objects = vec![secret];
         objects.extend(match self.source {
-            Source::Plain(plain) => plain.objects(self),
-            Source::Habit(habit) => habit.objects(self),
-            Source::Mix(mix) => mix.objects(self),
-            Source::Operator => operator::objects(self),
-            Source::Bitnami => bitnami::objects(self),
+            ManifestSource::Plain(plain) => plain.objects(self),
+            ManifestSource::Habit(habit) => habit.objects(self),
+            ManifestSource::Mix(mix) => mix.objects(self),
+            ManifestSource::Operator => operator::objects(self),
+            ManifestSource::Bitnami => bitnami::objects(self),
         });
         objects
     }
 
     /// Pod names by ordinal.
-    pub fn pods(&self) -> impl Iterator<Item = String> + use<> {
-        self.ordinals().map(|ordinal| format!("{NAME}-{ordinal}"))
+    pub fn pod_names(&self) -> impl Iterator<Item = String> + use<> {
+        self.ordinals()
+            .map(|ordinal| format!("{CLUSTER_NAME}-{ordinal}"))
     }
 
     pub fn ordinals(&self) -> impl Iterator<Item = u32> + use<> {
-        let first = self.layout().first;
-        first..first + self.members
+        let first_ordinal = self.layout().first_ordinal;
+        first_ordinal..first_ordinal + self.members
     }
 
     fn claim_template(&self) -> Value {
         json!({
-            "metadata": {"name": self.layout().claim},
+            "metadata": {"name": self.layout().claim_name},
             "spec": {
                 "accessModes": ["ReadWriteOnce"], "storageClassName": self.storage_class,
                 "resources": {"requests": {"storage": self.size}},
@@ -241,11 +247,11 @@ impl Shape {
     }
 }
 
-/// Small servers: a machine of the tests carries a dozen.
-const SMALL_SERVER: &str =
+/// Settings that keep a server small, because a test machine runs a dozen.
+const SMALL_SERVER_CONFIG: &str =
     "innodb_buffer_pool_size=64M\ninnodb_log_file_size=32M\nmax_connections=60\n";
 
-fn resources() -> Value {
+fn container_resources() -> Value {
     json!({"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "768Mi"}})
 }
 
@@ -254,23 +260,23 @@ const MYSQL_ID: u32 = 999;
 
 /// The `securityContext` of a container under the "restricted" Pod Security Standard, with a
 /// read-only root file system.
-fn restricted_container(user: u32) -> Value {
+fn restricted_security_context(user: u32) -> Value {
     json!({
         "runAsUser": user, "runAsGroup": user, "runAsNonRoot": true, "readOnlyRootFilesystem": true,
         "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
     })
 }
 
-/// One member per node.
-fn spread(labels: &Value) -> Value {
+/// Topology spread constraints for one member per node.
+fn spread_constraints(labels: &Value) -> Value {
     json!([{
         "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": {"matchLabels": labels},
     }])
 }
 
-/// A probe every `period` seconds that fails after `failures`.
-fn every(probe: &Value, period: u32, failures: u32) -> Value {
+/// Returns `probe` set to run every `period` seconds and to fail after `failures` attempts.
+fn with_probe_timing(probe: &Value, period: u32, failures: u32) -> Value {
     let mut probe = probe.clone();
     probe["periodSeconds"] = json!(period);
     probe["timeoutSeconds"] = json!(5);
@@ -280,13 +286,13 @@ fn every(probe: &Value, period: u32, failures: u32) -> Value {
 
 /// Unique passwords, so that a test can search for them everywhere.
 #[derive(Clone)]
-pub struct Secrets {
+pub struct ClusterPasswords {
     pub root: String,
     pub writer: String,
     pub replication: String,
 }
 
-impl Secrets {
+impl ClusterPasswords {
     #[must_use]
     pub fn all(&self) -> [&str; 3] {
         [&self.root, &self.writer, &self.replication]
@@ -297,62 +303,68 @@ impl Secrets {
 mod tests {
     use super::*;
 
-    fn secrets() -> Secrets {
-        Secrets {
+    fn sample_passwords() -> ClusterPasswords {
+        ClusterPasswords {
             root: "hush-root".into(),
             writer: "hush-writer".into(),
             replication: "hush-replication".into(),
         }
     }
 
-    fn all() -> Vec<Shape> {
-        let version = Version::V11_8;
+    fn all_shapes() -> Vec<ClusterShape> {
+        let version = MariadbSeries::V11_8;
         let kinds = [
-            Kind::Galera,
-            Kind::Replication,
-            Kind::Single,
-            Kind::Independent,
+            ClusterKind::Galera,
+            ClusterKind::Replication,
+            ClusterKind::Single,
+            ClusterKind::Independent,
         ];
-        let plain = kinds.into_iter().map(|kind| Shape::new(kind, version));
-        let operator = [Kind::Galera, Kind::Replication]
+        let plain = kinds
             .into_iter()
-            .map(|kind| Shape::operator(kind, version));
+            .map(|kind| ClusterShape::new(kind, version));
+        let operator = [ClusterKind::Galera, ClusterKind::Replication]
+            .into_iter()
+            .map(|kind| ClusterShape::operator(kind, version));
         let habits = Habit::ALL
             .into_iter()
-            .map(|habit| Shape::habit(habit, version));
+            .map(|habit| ClusterShape::habit(habit, version));
         plain
             .chain(operator)
             .chain(habits)
-            .chain([Shape::bitnami(version), Shape::bitnami_single(version)])
+            .chain([
+                ClusterShape::bitnami(version),
+                ClusterShape::bitnami_single(version),
+            ])
             .collect()
     }
 
     #[test]
     fn passwords_are_in_the_secret_only() {
-        for shape in all() {
-            let objects = shape.objects(&secrets());
-            let telling: Vec<_> = objects
+        for shape in all_shapes() {
+            let objects = shape.objects(&sample_passwords());
+            let kinds_with_passwords: Vec<_> = objects
                 .iter()
                 .filter(|object| object.to_string().contains("hush-"))
                 .map(|object| &object["kind"])
                 .collect();
-            assert_eq!(telling, ["Secret"], "{}", shape.name());
+            assert_eq!(kinds_with_passwords, ["Secret"], "{}", shape.name());
         }
     }
 
     #[test]
-    fn names_and_the_set_s_container_are_as_the_layout_says() {
+    fn names_are_unique_and_containers_match_the_layout() {
         let mut names = std::collections::BTreeSet::new();
-        for shape in all() {
+        for shape in all_shapes() {
             assert!(names.insert(shape.name()), "{} twice", shape.name());
-            let objects = shape.objects(&secrets());
+            let objects = shape.objects(&sample_passwords());
             let Some(set) = objects
                 .iter()
                 .find(|object| object["kind"] == "StatefulSet")
             else {
-                assert_eq!(shape.source, Source::Operator);
+                assert_eq!(shape.source, ManifestSource::Operator);
                 continue;
             };
+
             let layout = shape.layout();
             let spec = &set["spec"]["template"]["spec"];
             let mut containers = spec["containers"].as_array().unwrap().iter();
@@ -365,10 +377,11 @@ mod tests {
                 "{}",
                 shape.name()
             );
+
             let mounts = server["volumeMounts"].as_array().unwrap();
             let data = mounts
                 .iter()
-                .find(|mount| mount["name"] == layout.claim)
+                .find(|mount| mount["name"] == layout.claim_name)
                 .unwrap();
             assert!(
                 layout
@@ -377,9 +390,10 @@ mod tests {
                 "{}",
                 shape.name()
             );
+
             assert_eq!(
                 set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0),
-                u64::from(layout.first),
+                u64::from(layout.first_ordinal),
                 "{}",
                 shape.name()
             );

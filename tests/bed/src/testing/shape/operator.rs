@@ -1,47 +1,50 @@
-//! An object of mariadb-operator 25.10, as its documents show it; everything else is made by the operator.
+//! An object of mariadb-operator 25.10, as its documents show it; everything else is made by the
+//! operator.
 
 use serde_json::{Value, json};
 
 use super::{
-    DATABASE, DATADIR, Kind, Layout, MYSQL_ID, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER,
-    resources, restricted_container,
+    CLUSTER_NAME, ClusterKind, ClusterShape, DEFAULT_DATADIR, MYSQL_ID, PASSWORD_SECRET, PodLayout,
+    SMALL_SERVER_CONFIG, WRITER_DATABASE, WRITER_USER, container_resources,
+    restricted_security_context,
 };
 
-pub(super) const LAYOUT: Layout = Layout {
+pub(super) const POD_LAYOUT: PodLayout = PodLayout {
     container: "mariadb",
-    claim: "storage",
-    datadir: DATADIR,
+    claim_name: "storage",
+    datadir: DEFAULT_DATADIR,
     port: 3306,
-    first: 0,
+    first_ordinal: 0,
 };
 
-pub(super) fn objects(shape: &Shape) -> Vec<Value> {
-    let password = |key: &str| json!({"name": PASSWORDS, "key": key, "generate": false});
+pub(super) fn objects(shape: &ClusterShape) -> Vec<Value> {
+    let password = |key: &str| json!({"name": PASSWORD_SECRET, "key": key, "generate": false});
     let mut object = json!({
-        "apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB", "metadata": {"name": NAME},
+        "apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB", "metadata": {"name": CLUSTER_NAME},
         "spec": {
             "image": format!("bed.local/mariadb:{}", shape.version),
             "imagePullPolicy": "IfNotPresent",
             "replicas": shape.members,
             "rootPasswordSecretKeyRef": password("root"),
-            "database": DATABASE,
-            "username": WRITER,
+            "database": WRITER_DATABASE,
+            "username": WRITER_USER,
             "passwordSecretKeyRef": password("writer"),
             "storage": {"size": shape.size, "storageClassName": shape.storage_class},
             "affinity": {"antiAffinityEnabled": true},
-            "resources": resources(),
-            "securityContext": restricted_container(MYSQL_ID),
+            "resources": container_resources(),
+            "securityContext": restricted_security_context(MYSQL_ID),
             "volumes": [{"name": "socket", "emptyDir": {}}, {"name": "scratch", "emptyDir": {}}],
             "volumeMounts": [{"name": "socket", "mountPath": "/run/mysqld"}, {"name": "scratch", "mountPath": "/tmp"}],
-            "myCnf": format!("[mariadb]\n{SMALL_SERVER}"),
-            // The operator keeps its own delay of 20 s unless it is given a longer one than 0.
+            "myCnf": format!("[mariadb]\n{SMALL_SERVER_CONFIG}"),
+            // The operator uses its own delay of 20 s unless the given one is greater than 0.
             "startupProbe": {"initialDelaySeconds": 1, "periodSeconds": 1, "timeoutSeconds": 5, "failureThreshold": 240},
             "readinessProbe": {"initialDelaySeconds": 1, "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 2},
             "livenessProbe": {"initialDelaySeconds": 1, "periodSeconds": 10, "timeoutSeconds": 5, "failureThreshold": 6},
         },
     });
+
     let agent = json!({"resources": {"requests": {"cpu": "5m", "memory": "16Mi"}}});
-    if shape.kind == Kind::Galera {
+    if shape.kind == ClusterKind::Galera {
         object["spec"]["galera"] =
             json!({"enabled": true, "agent": agent, "providerOptions": {"gcache.size": "32M"}});
     } else {

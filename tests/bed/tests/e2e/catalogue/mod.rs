@@ -5,7 +5,10 @@ mod slow;
 mod smoke;
 
 use anyhow::Result;
-use bed::testing::shape::{Habit, Kind, Plain, Readiness, Shape, Source, Start, Version};
+use bed::testing::shape::{
+    ClusterKind, ClusterShape, GaleraStart, Habit, ManifestSource, MariadbSeries, PlainOptions,
+    ReadinessCheck,
+};
 
 use crate::contract;
 use crate::grastate;
@@ -34,7 +37,7 @@ const SPOILS: bool = true;
 
 /// The groups of the selection, or `all`: then each fault is played on both versions.
 pub fn catalogue(all: bool) -> Vec<Group> {
-    use Version::{V10_11, V11_8};
+    use MariadbSeries::{V10_11, V11_8};
     let mut groups = smoke::groups();
     if all {
         groups.extend(faults(V11_8, V10_11));
@@ -62,15 +65,16 @@ pub fn catalogue(all: bool) -> Vec<Group> {
     groups
 }
 
-/// Every scenario once, half of them on `one` version and half on the `other`; the healthy ones on both.
-fn faults(one: Version, other: Version) -> Vec<Group> {
+/// Every scenario once, half of them on `one` version and half on the `other`; the healthy ones on
+/// both.
+fn faults(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     let mut groups = galera_groups(one, other);
     groups.extend(other_groups(one, other));
     groups.extend(operator_groups(one));
     groups.extend(bitnami_groups(one));
     groups.extend(habit_groups(
         &[
-            Habit::Port,
+            Habit::CustomPort,
             Habit::DatadirConfig,
             Habit::Sidecar,
             Habit::NoPassword,
@@ -79,13 +83,13 @@ fn faults(one: Version, other: Version) -> Vec<Group> {
     ));
     groups.extend(grastate_groups(one, other));
     groups.extend(recovery_groups(one, other));
-    groups.extend(upgrade_groups(Version::V10_11));
+    groups.extend(upgrade_groups(MariadbSeries::V10_11));
     groups.extend(lonely_groups(one, other));
     groups
 }
 
-fn galera_groups(one: Version, other: Version) -> Vec<Group> {
-    let galera = |version| Shape::new(Kind::Galera, version);
+fn galera_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+    let galera = |version| ClusterShape::new(ClusterKind::Galera, version);
     vec![
         group(
             galera(one),
@@ -136,12 +140,12 @@ fn galera_groups(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::plain(
-                Plain {
-                    readiness: Readiness::Answers,
-                    ..Plain::default()
+            ClusterShape::plain(
+                PlainOptions {
+                    readiness: ReadinessCheck::SelectOne,
+                    ..PlainOptions::default()
                 },
-                Kind::Galera,
+                ClusterKind::Galera,
                 other,
             ),
             &[
@@ -163,12 +167,12 @@ fn galera_groups(one: Version, other: Version) -> Vec<Group> {
             &[("contract::galera", SPOILS, contract::galera)],
         ),
         group(
-            Shape::plain(
-                Plain {
-                    start: Start::Plain,
-                    ..Plain::default()
+            ClusterShape::plain(
+                PlainOptions {
+                    start: GaleraStart::WithoutRecovery,
+                    ..PlainOptions::default()
                 },
-                Kind::Galera,
+                ClusterKind::Galera,
                 one,
             ),
             &[("status::zero_uuid", SPOILS, outage::zero_uuid)],
@@ -176,10 +180,10 @@ fn galera_groups(one: Version, other: Version) -> Vec<Group> {
     ]
 }
 
-fn other_groups(one: Version, other: Version) -> Vec<Group> {
+fn other_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     vec![
         group(
-            Shape::new(Kind::Replication, one),
+            ClusterShape::new(ClusterKind::Replication, one),
             &[
                 ("status::healthy_replication", KEEPS, status::healthy),
                 (
@@ -208,7 +212,7 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Replication, other),
+            ClusterShape::new(ClusterKind::Replication, other),
             &[
                 ("status::healthy_replication", KEEPS, status::healthy),
                 (
@@ -245,10 +249,10 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape {
+            ClusterShape {
                 storage_class: "bed-ext4",
                 size: "512Mi",
-                ..Shape::new(Kind::Single, one)
+                ..ClusterShape::new(ClusterKind::Single, one)
             },
             &[
                 ("status::healthy_single", KEEPS, status::healthy),
@@ -256,7 +260,7 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Independent, other),
+            ClusterShape::new(ClusterKind::Independent, other),
             &[(
                 "status::independent_servers",
                 SPOILS,
@@ -266,10 +270,10 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
     ]
 }
 
-fn operator_groups(one: Version) -> Vec<Group> {
+fn operator_groups(one: MariadbSeries) -> Vec<Group> {
     vec![
         group(
-            Shape::operator(Kind::Galera, one),
+            ClusterShape::operator(ClusterKind::Galera, one),
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 (
@@ -318,7 +322,7 @@ fn operator_groups(one: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::operator(Kind::Replication, one),
+            ClusterShape::operator(ClusterKind::Replication, one),
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 (
@@ -336,9 +340,9 @@ fn operator_groups(one: Version) -> Vec<Group> {
     ]
 }
 
-fn bitnami_groups(one: Version) -> Vec<Group> {
+fn bitnami_groups(one: MariadbSeries) -> Vec<Group> {
     vec![group(
-        Shape::bitnami(one),
+        ClusterShape::bitnami(one),
         &[
             ("status::healthy", KEEPS, status::healthy),
             (
@@ -358,12 +362,12 @@ fn bitnami_groups(one: Version) -> Vec<Group> {
 }
 
 /// One server each, but for one of them.
-fn habit_groups(habits: &[Habit], version: Version) -> Vec<Group> {
+fn habit_groups(habits: &[Habit], version: MariadbSeries) -> Vec<Group> {
     habits
         .iter()
         .map(|habit| {
             group(
-                Shape::habit(*habit, version),
+                ClusterShape::habit(*habit, version),
                 &[("status::habit", KEEPS, habits::habit)],
             )
         })
@@ -373,11 +377,11 @@ fn habit_groups(habits: &[Habit], version: Version) -> Vec<Group> {
 /// The number of combinations of habits that are tried.
 const MIXES: u64 = 16;
 
-fn mix_group(number: u64, version: Version) -> Group {
+fn mix_group(number: u64, version: MariadbSeries) -> Group {
     let body = mixes::keep_every_row;
     let name = format!("mixes::keep_every_row::{number}::{version}");
     Group {
-        shape: Shape::mix(number, version),
+        shape: ClusterShape::mix(number, version),
         alone: false,
         scenarios: vec![Scenario {
             name,
@@ -388,8 +392,8 @@ fn mix_group(number: u64, version: Version) -> Group {
 }
 
 /// Data directories of stopped members.
-fn grastate_groups(one: Version, other: Version) -> Vec<Group> {
-    let galera = |version| Shape::new(Kind::Galera, version);
+fn grastate_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+    let galera = |version| ClusterShape::new(ClusterKind::Galera, version);
     vec![
         group(
             galera(one),
@@ -421,10 +425,10 @@ fn grastate_groups(one: Version, other: Version) -> Vec<Group> {
 }
 
 /// Operations, one of each kind of fault.
-fn recovery_groups(one: Version, other: Version) -> Vec<Group> {
+fn recovery_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     vec![
         group(
-            Shape::new(Kind::Galera, one),
+            ClusterShape::new(ClusterKind::Galera, one),
             &[
                 ("recover::all_killed", KEEPS, recover::all_killed),
                 (
@@ -437,11 +441,11 @@ fn recovery_groups(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Replication, one),
+            ClusterShape::new(ClusterKind::Replication, one),
             &[("scale::new_replica", KEEPS, scale::new_replica)],
         ),
         group(
-            Shape::new(Kind::Galera, other),
+            ClusterShape::new(ClusterKind::Galera, other),
             &[(
                 "operations::killed_and_resumed",
                 KEEPS,
@@ -452,9 +456,9 @@ fn recovery_groups(one: Version, other: Version) -> Vec<Group> {
 }
 
 /// Upgrades and restarts.
-fn upgrade_groups(older: Version) -> Vec<Group> {
-    let galera = Shape::new(Kind::Galera, older);
-    let replication = Shape::new(Kind::Replication, older);
+fn upgrade_groups(older: MariadbSeries) -> Vec<Group> {
+    let galera = ClusterShape::new(ClusterKind::Galera, older);
+    let replication = ClusterShape::new(ClusterKind::Replication, older);
     vec![
         group(
             galera,
@@ -475,9 +479,9 @@ fn upgrade_groups(older: Version) -> Vec<Group> {
 }
 
 /// Groups that have the bed to themselves.
-fn lonely_groups(one: Version, other: Version) -> Vec<Group> {
+fn lonely_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     let nodes = group(
-        Shape::new(Kind::Galera, one),
+        ClusterShape::new(ClusterKind::Galera, one),
         &[
             ("status::dead_node", KEEPS, nodes::dead_node),
             (
@@ -495,10 +499,10 @@ fn lonely_groups(one: Version, other: Version) -> Vec<Group> {
         ],
     );
     let faults = group(
-        Shape {
+        ClusterShape {
             storage_class: "bed-ext4",
             size: "768Mi",
-            ..Shape::new(Kind::Galera, other)
+            ..ClusterShape::new(ClusterKind::Galera, other)
         },
         &[(
             "bed::forgotten_faults_are_undone",
@@ -515,9 +519,9 @@ fn lonely_groups(one: Version, other: Version) -> Vec<Group> {
         .collect()
 }
 
-fn group(shape: Shape, scenarios: &[(&str, bool, Body)]) -> Group {
+fn group(shape: ClusterShape, scenarios: &[(&str, bool, Body)]) -> Group {
     let source = match shape.source {
-        Source::Plain(_) => String::new(),
+        ManifestSource::Plain(_) => String::new(),
         _ => format!("::{}", shape.name().trim_start_matches("habit_")),
     };
     let version = shape.version;

@@ -1,6 +1,6 @@
 //! The trials of `restore` with dumps.
 
-use bed::testing::shape::{Kind, Shape, Version};
+use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
 use super::{Body, KEEPS, group};
 use crate::dumps;
@@ -15,15 +15,21 @@ const TRIALS: [(&str, Body); 5] = [
 ];
 
 pub(super) fn groups() -> Vec<Group> {
-    use Version::{V10_11, V11_8};
+    use MariadbSeries::{V10_11, V11_8};
 
     let shapes = [
-        ("single", Shape::new(Kind::Single, V10_11)),
-        ("galera", Shape::new(Kind::Galera, V11_8)),
-        ("replication", Shape::new(Kind::Replication, V10_11)),
-        ("managed", Shape::operator(Kind::Replication, V11_8)),
+        ("single", ClusterShape::new(ClusterKind::Single, V10_11)),
+        ("galera", ClusterShape::new(ClusterKind::Galera, V11_8)),
+        (
+            "replication",
+            ClusterShape::new(ClusterKind::Replication, V10_11),
+        ),
+        (
+            "managed",
+            ClusterShape::operator(ClusterKind::Replication, V11_8),
+        ),
     ];
-    let of_shape = |(kind, shape): (&str, Shape)| {
+    let of_shape = |(kind, shape): (&str, ClusterShape)| {
         let names = TRIALS.map(|(name, _)| format!("dumps::{name}::{kind}"));
         let trials = names
             .iter()

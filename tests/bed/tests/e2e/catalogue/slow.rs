@@ -1,6 +1,8 @@
 //! The same faults on other shapes, and what takes minutes.
 
-use bed::testing::shape::{Habit, Kind, Plain, Readiness, Shape, Start, Version};
+use bed::testing::shape::{
+    ClusterKind, ClusterShape, GaleraStart, Habit, MariadbSeries, PlainOptions, ReadinessCheck,
+};
 
 use super::{Body, KEEPS, SPOILS, group, habit_groups};
 use crate::apart;
@@ -25,7 +27,7 @@ use crate::{backup, backup_faults, backup_schedule, contents, folders, released,
 use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 
 /// All but the states of [`states`]; each fault on `one` version, or on the `other`.
-pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
+pub(super) fn groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     let mut groups = others(one);
     groups.extend(operations(one, other));
     groups.extend(rebuilds(one, other));
@@ -37,7 +39,7 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     groups.extend(backups(other));
     groups.extend(restores(one, other));
     groups.push(group(
-        Shape::new(Kind::Galera, other),
+        ClusterShape::new(ClusterKind::Galera, other),
         &[(
             "exactness::unreplicated_rows",
             KEEPS,
@@ -45,7 +47,7 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
         )],
     ));
     groups.push(group(
-        Shape::new(Kind::Single, other),
+        ClusterShape::new(ClusterKind::Single, other),
         &[
             (
                 "exactness::floats_and_accounts",
@@ -57,17 +59,17 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     ));
     groups.extend([
         group(
-            Shape::new(Kind::Replication, Version::V10_11),
+            ClusterShape::new(ClusterKind::Replication, MariadbSeries::V10_11),
             &[("copies::port_blocked", SPOILS, copies::port_blocked)],
         ),
         group(
-            Shape::new(Kind::Replication, Version::V11_8),
+            ClusterShape::new(ClusterKind::Replication, MariadbSeries::V11_8),
             &[("copies::with_tls", SPOILS, copies::with_tls)],
         ),
     ]);
     groups.extend([
         group(
-            Shape::new(Kind::Replication, Version::V11_8),
+            ClusterShape::new(ClusterKind::Replication, MariadbSeries::V11_8),
             &[(
                 "point_in_time::from_a_schedule",
                 SPOILS,
@@ -75,7 +77,7 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
             )],
         ),
         group(
-            Shape::new(Kind::Single, Version::V10_11),
+            ClusterShape::new(ClusterKind::Single, MariadbSeries::V10_11),
             &[(
                 "point_in_time::from_local_files",
                 SPOILS,
@@ -84,20 +86,22 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
         ),
     ]);
     let documents = [
-        (Kind::Galera, "documents::typed::galera"),
-        (Kind::Replication, "documents::typed::replication"),
+        (ClusterKind::Galera, "documents::typed::galera"),
+        (ClusterKind::Replication, "documents::typed::replication"),
     ];
-    groups.extend(
-        documents
-            .map(|(kind, name)| group(Shape::new(kind, one), &[(name, SPOILS, documents::typed)])),
-    );
+    groups.extend(documents.map(|(kind, name)| {
+        group(
+            ClusterShape::new(kind, one),
+            &[(name, SPOILS, documents::typed)],
+        )
+    }));
     groups
 }
 
 /// States of the first groups again on the other sources, and those that take minutes.
-pub(super) fn states(one: Version) -> Vec<Group> {
-    let operator = Shape::operator(Kind::Galera, one);
-    let plain = Shape::new(Kind::Galera, one);
+pub(super) fn states(one: MariadbSeries) -> Vec<Group> {
+    let operator = ClusterShape::operator(ClusterKind::Galera, one);
+    let plain = ClusterShape::new(ClusterKind::Galera, one);
     let states = [
         group(
             plain,
@@ -120,7 +124,7 @@ pub(super) fn states(one: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::bitnami(one),
+            ClusterShape::bitnami(one),
             &[
                 // Its SST method is mariabackup.
                 ("status::member_in_sst", KEEPS, galera::member_in_sst),
@@ -129,7 +133,7 @@ pub(super) fn states(one: Version) -> Vec<Group> {
             ],
         ),
     ];
-    let dead = [operator, Shape::bitnami(one)].map(|shape| Group {
+    let dead = [operator, ClusterShape::bitnami(one)].map(|shape| Group {
         alone: true,
         ..group(shape, &[("status::dead_node", SPOILS, nodes::dead_node)])
     });
@@ -141,15 +145,15 @@ pub(super) fn states(one: Version) -> Vec<Group> {
 }
 
 /// The rest of them.
-fn operations(one: Version, other: Version) -> Vec<Group> {
-    let elsewhere = Shape {
-        kind: Kind::Galera,
+fn operations(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+    let elsewhere = ClusterShape {
+        kind: ClusterKind::Galera,
         members: 3,
-        ..Shape::habit(Habit::DatadirConfig, other)
+        ..ClusterShape::habit(Habit::DatadirConfig, other)
     };
     vec![
         group(
-            Shape::habit(Habit::SecondSet, one),
+            ClusterShape::habit(Habit::SecondSet, one),
             &[(
                 "recover::other_set_stopped_last",
                 SPOILS,
@@ -157,7 +161,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             )],
         ),
         group(
-            Shape::habit(Habit::InitNeedsMember, one),
+            ClusterShape::habit(Habit::InitNeedsMember, one),
             &[(
                 "recover::init_needs_member",
                 SPOILS,
@@ -165,9 +169,9 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             )],
         ),
         group(
-            Shape {
+            ClusterShape {
                 members: 2,
-                ..Shape::habit(Habit::ShortLiveness, one)
+                ..ClusterShape::habit(Habit::ShortLiveness, one)
             },
             &[(
                 "scale::probe_kills_joiner",
@@ -180,7 +184,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             &[("recover::all_killed", KEEPS, recover::all_killed)],
         ),
         group(
-            Shape::new(Kind::Galera, one),
+            ClusterShape::new(ClusterKind::Galera, one),
             &[
                 ("recover::one_behind", KEEPS, recover::one_behind),
                 ("recover::chosen_behind", KEEPS, recover::chosen_behind),
@@ -201,7 +205,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Galera, other),
+            ClusterShape::new(ClusterKind::Galera, other),
             &[
                 ("recover::by_hand", KEEPS, recover::rows::by_hand),
                 (
@@ -219,7 +223,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Galera, one),
+            ClusterShape::new(ClusterKind::Galera, one),
             &[
                 (
                     "recover::scaled_from_outside",
@@ -282,7 +286,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
         Group {
             alone: true,
             ..group(
-                Shape::new(Kind::Galera, one),
+                ClusterShape::new(ClusterKind::Galera, one),
                 &[(
                     "recover::with_its_node",
                     SPOILS,
@@ -291,7 +295,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             )
         },
         group(
-            Shape::new(Kind::Galera, one),
+            ClusterShape::new(ClusterKind::Galera, one),
             &[
                 (
                     "operations::stop_and_start",
@@ -306,7 +310,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Galera, other),
+            ClusterShape::new(ClusterKind::Galera, other),
             &[
                 (
                     "operations::stop_and_start",
@@ -325,9 +329,9 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
 }
 
 /// The rest of them.
-fn upgrades(older: Version) -> Vec<Group> {
-    let galera = Shape::new(Kind::Galera, older);
-    let replication = Shape::new(Kind::Replication, older);
+fn upgrades(older: MariadbSeries) -> Vec<Group> {
+    let galera = ClusterShape::new(ClusterKind::Galera, older);
+    let replication = ClusterShape::new(ClusterKind::Replication, older);
     vec![
         group(
             galera.clone(),
@@ -352,7 +356,7 @@ fn upgrades(older: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape {
+            ClusterShape {
                 storage_class: "bed-ext4",
                 size: "768Mi",
                 ..galera.clone()
@@ -407,14 +411,14 @@ fn upgrades(older: Version) -> Vec<Group> {
             )],
         ),
         group(
-            Shape::operator(Kind::Galera, older),
+            ClusterShape::operator(ClusterKind::Galera, older),
             &[
                 ("upgrade::by_partition", KEEPS, upgrade::by_partition),
                 ("upgrade::strategies", SPOILS, upgrade::strategies),
             ],
         ),
         group(
-            Shape::operator(Kind::Replication, older),
+            ClusterShape::operator(ClusterKind::Replication, older),
             &[
                 ("upgrade::by_partition", KEEPS, upgrade::by_partition),
                 ("upgrade::restart", KEEPS, upgrade::restart),
@@ -424,7 +428,7 @@ fn upgrades(older: Version) -> Vec<Group> {
     ]
 }
 
-fn backups(version: Version) -> Vec<Group> {
+fn backups(version: MariadbSeries) -> Vec<Group> {
     let of = |shape| {
         let trials: [(_, _, Body); 3] = [
             ("backup::there_and_back", KEEPS, backup::there_and_back),
@@ -433,37 +437,39 @@ fn backups(version: Version) -> Vec<Group> {
         ];
         group(shape, &trials)
     };
-    let operated = [Kind::Galera, Kind::Replication].map(|kind| of(Shape::operator(kind, version)));
+    let operated = [ClusterKind::Galera, ClusterKind::Replication]
+        .map(|kind| of(ClusterShape::operator(kind, version)));
     let cut = group(
-        Shape {
+        ClusterShape {
             storage_class: "bed-ext4",
             size: "1Gi",
-            ..Shape::new(Kind::Single, version)
+            ..ClusterShape::new(ClusterKind::Single, version)
         },
         &[("backup::cut", KEEPS, backup::cut)],
     );
     let compared = [
-        Shape::new(Kind::Replication, version),
-        Shape::operator(Kind::Replication, version),
+        ClusterShape::new(ClusterKind::Replication, version),
+        ClusterShape::operator(ClusterKind::Replication, version),
     ];
-    let asked = [Kind::Galera, Kind::Replication].map(|kind| Shape::operator(kind, version));
+    let asked = [ClusterKind::Galera, ClusterKind::Replication]
+        .map(|kind| ClusterShape::operator(kind, version));
     let odd = [
-        Shape::operator(Kind::Galera, version),
-        Shape::operator(Kind::Replication, version),
+        ClusterShape::operator(ClusterKind::Galera, version),
+        ClusterShape::operator(ClusterKind::Replication, version),
     ];
     let odd = odd.into_iter().chain([
-        Shape::bitnami(version),
-        Shape::new(Kind::Replication, version),
+        ClusterShape::bitnami(version),
+        ClusterShape::new(ClusterKind::Replication, version),
     ]);
     let on_any = "backup_schedule::by_cron_job";
     let scheduled = [
-        (Shape::new(Kind::Galera, version), on_any),
+        (ClusterShape::new(ClusterKind::Galera, version), on_any),
         (
-            Shape::new(Kind::Replication, version),
+            ClusterShape::new(ClusterKind::Replication, version),
             "backup_schedule::by_cron_job::replication",
         ),
-        (Shape::bitnami(version), on_any),
-        (Shape::bitnami_single(version), on_any),
+        (ClusterShape::bitnami(version), on_any),
+        (ClusterShape::bitnami_single(version), on_any),
     ];
     let scheduled =
         scheduled.map(|(shape, name)| group(shape, &[(name, KEEPS, backup_schedule::by_cron_job)]));
@@ -472,7 +478,7 @@ fn backups(version: Version) -> Vec<Group> {
         .chain([cut])
         .chain(scheduled)
         .chain([group(
-            Shape::operator(Kind::Replication, version),
+            ClusterShape::operator(ClusterKind::Replication, version),
             &[(
                 "backup_schedule::by_the_operator",
                 SPOILS,
@@ -493,20 +499,20 @@ fn backups(version: Version) -> Vec<Group> {
             )
         }))
         .chain([
-            of(Shape::bitnami(version)),
-            of(Shape::new(Kind::Single, version)),
-            of(Shape::new(Kind::Galera, version)),
+            of(ClusterShape::bitnami(version)),
+            of(ClusterShape::new(ClusterKind::Single, version)),
+            of(ClusterShape::new(ClusterKind::Galera, version)),
         ])
         .collect()
 }
 
-fn restores(one: Version, other: Version) -> Vec<Group> {
+fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     let files: (_, _, Body) = ("restore::there_and_back", KEEPS, restore::there_and_back);
     let snapshot: (_, _, Body) = ("restore::snapshot", KEEPS, restore::snapshot);
     let destroyed: (_, _, Body) = ("restore::destroyed", SPOILS, restore::destroyed);
     let mut groups = vec![
         group(
-            Shape::new(Kind::Galera, one),
+            ClusterShape::new(ClusterKind::Galera, one),
             &[
                 ("backup_faults::snapshot", KEEPS, backup_faults::snapshot),
                 snapshot,
@@ -515,7 +521,7 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Replication, other),
+            ClusterShape::new(ClusterKind::Replication, other),
             &[
                 ("restore::snapshot::replication", KEEPS, snapshot.2),
                 ("restore::there_and_back::replication", KEEPS, files.2),
@@ -524,18 +530,24 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Single, one),
+            ClusterShape::new(ClusterKind::Single, one),
             &[
                 ("restore::dump_by_hand", KEEPS, restore::dump_by_hand),
                 ("restore::snapshot::single", KEEPS, snapshot.2),
                 ("backup_faults::bucket", SPOILS, backup_faults::bucket),
             ],
         ),
-        group(Shape::operator(Kind::Galera, other), &[snapshot, destroyed]),
-        group(Shape::operator(Kind::Replication, one), &[snapshot, files]),
-        group(Shape::bitnami(other), &[snapshot, destroyed]),
         group(
-            Shape::new(Kind::Replication, one),
+            ClusterShape::operator(ClusterKind::Galera, other),
+            &[snapshot, destroyed],
+        ),
+        group(
+            ClusterShape::operator(ClusterKind::Replication, one),
+            &[snapshot, files],
+        ),
+        group(ClusterShape::bitnami(other), &[snapshot, destroyed]),
+        group(
+            ClusterShape::new(ClusterKind::Replication, one),
             &[(
                 "folders::are_left_alone::replication",
                 SPOILS,
@@ -543,7 +555,7 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
             )],
         ),
         group(
-            Shape::new(Kind::Single, other),
+            ClusterShape::new(ClusterKind::Single, other),
             &[(
                 "folders::are_left_alone::single",
                 SPOILS,
@@ -552,21 +564,24 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
         ),
         // The series of the backups.
         group(
-            Shape::new(Kind::Single, Version::V11_8),
+            ClusterShape::new(ClusterKind::Single, MariadbSeries::V11_8),
             &[("released::files", SPOILS, released::files)],
         ),
     ];
     let receiver = group(
-        Shape::new(Kind::Single, other),
+        ClusterShape::new(ClusterKind::Single, other),
         &[("backup_faults::receiver", SPOILS, backup_faults::receiver)],
     );
     let measured = [
-        (Kind::Galera, "backup::beside_writers"),
-        (Kind::Replication, "backup::beside_writers::replication"),
+        (ClusterKind::Galera, "backup::beside_writers"),
+        (
+            ClusterKind::Replication,
+            "backup::beside_writers::replication",
+        ),
     ];
     let measured = measured.map(|(kind, name)| {
         group(
-            Shape::new(kind, one),
+            ClusterShape::new(kind, one),
             &[(name, SPOILS, backup::beside_writers)],
         )
     });
@@ -578,7 +593,7 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
 }
 
 /// Repeated switchovers.
-fn switchovers(version: Version) -> Vec<Group> {
+fn switchovers(version: MariadbSeries) -> Vec<Group> {
     let all: [(&str, bool, Body); 5] = [
         ("switchover::two_at_once", KEEPS, switchover::two_at_once),
         ("switchover::killed", KEEPS, switchover::killed),
@@ -590,11 +605,11 @@ fn switchovers(version: Version) -> Vec<Group> {
         ("switchover::fifty_times", KEEPS, switchover::fifty_times),
         ("switchover::compared", SPOILS, switchover::compared),
     ];
-    let two = Shape {
+    let two = ClusterShape {
         members: 2,
-        ..Shape::new(Kind::Replication, version)
+        ..ClusterShape::new(ClusterKind::Replication, version)
     };
-    let replication = Shape::new(Kind::Replication, version);
+    let replication = ClusterShape::new(ClusterKind::Replication, version);
     let off = group(
         replication.clone(),
         &[
@@ -672,18 +687,21 @@ fn switchovers(version: Version) -> Vec<Group> {
         ),
         group(replication, &all),
         group(two, &[("failover::of_two", KEEPS, failover::of_two)]),
-        group(Shape::operator(Kind::Replication, version), &all[3..]),
+        group(
+            ClusterShape::operator(ClusterKind::Replication, version),
+            &all[3..],
+        ),
         Group { alone: true, ..off },
         Group {
             alone: true,
             ..copied
         },
         group(
-            Shape::new(Kind::Galera, version),
+            ClusterShape::new(ClusterKind::Galera, version),
             &[("switchover::drained", KEEPS, switchover::drained)],
         ),
         group(
-            Shape::operator(Kind::Replication, version),
+            ClusterShape::operator(ClusterKind::Replication, version),
             &[
                 (
                     "replica::follows_the_wrong_server",
@@ -706,15 +724,15 @@ fn switchovers(version: Version) -> Vec<Group> {
 }
 
 /// Left-over volumes, and volumes that grow.
-fn volume_groups(one: Version, other: Version) -> Vec<Group> {
-    let grows = Shape {
+fn volume_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+    let grows = ClusterShape {
         storage_class: "bed-xfs-grow",
         size: "768Mi",
-        ..Shape::new(Kind::Galera, other)
+        ..ClusterShape::new(ClusterKind::Galera, other)
     };
     vec![
         group(
-            Shape::new(Kind::Galera, one),
+            ClusterShape::new(ClusterKind::Galera, one),
             &[
                 ("volumes::not_expanded", KEEPS, volumes::not_expanded),
                 ("volumes::pruned", KEEPS, volumes::pruned),
@@ -732,14 +750,14 @@ fn volume_groups(one: Version, other: Version) -> Vec<Group> {
 }
 
 /// Rebuilds: each fault on one shape, and the usual ones on all.
-fn rebuilds(one: Version, other: Version) -> Vec<Group> {
+fn rebuilds(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     let green = |version| {
-        Shape::plain(
-            Plain {
-                readiness: Readiness::Answers,
-                ..Plain::default()
+        ClusterShape::plain(
+            PlainOptions {
+                readiness: ReadinessCheck::SelectOne,
+                ..PlainOptions::default()
             },
-            Kind::Galera,
+            ClusterKind::Galera,
             version,
         )
     };
@@ -771,27 +789,30 @@ fn rebuilds(one: Version, other: Version) -> Vec<Group> {
     vec![
         group(green(one), &usual),
         group(green(other), &usual),
-        group(Shape::bitnami(one), &usual),
-        group(Shape::bitnami(other), &usual[1..2]),
-        group(Shape::new(Kind::Galera, one), &rare),
-        group(Shape::new(Kind::Galera, other), &rare),
+        group(ClusterShape::bitnami(one), &usual),
+        group(ClusterShape::bitnami(other), &usual[1..2]),
+        group(ClusterShape::new(ClusterKind::Galera, one), &rare),
+        group(ClusterShape::new(ClusterKind::Galera, other), &rare),
         Group {
             alone: true,
-            ..group(Shape::new(Kind::Galera, one), &lost)
+            ..group(ClusterShape::new(ClusterKind::Galera, one), &lost)
         },
         Group {
             alone: true,
-            ..group(Shape::bitnami(other), &lost)
+            ..group(ClusterShape::bitnami(other), &lost)
         },
         Group {
             alone: true,
-            ..group(Shape::new(Kind::Galera, other), &out_of_service)
+            ..group(
+                ClusterShape::new(ClusterKind::Galera, other),
+                &out_of_service,
+            )
         },
     ]
 }
 
 /// Other numbers of members: up to five servers, which need the bed to themselves.
-fn scales(one: Version, other: Version) -> Vec<Group> {
+fn scales(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     let usual: [(&str, bool, Body); 3] = [
         ("scale::out_and_in", KEEPS, scale::out_and_in),
         ("scale::stale_volumes", KEEPS, scale::stale_volumes),
@@ -821,11 +842,20 @@ fn scales(one: Version, other: Version) -> Vec<Group> {
         ),
     ];
     let groups = [
-        group(Shape::new(Kind::Galera, one), &[&usual[..], &rare].concat()),
-        group(Shape::bitnami(other), &[&usual[..1], &rare[..1]].concat()),
-        group(Shape::new(Kind::Replication, one), &replication),
         group(
-            Shape::operator(Kind::Replication, one),
+            ClusterShape::new(ClusterKind::Galera, one),
+            &[&usual[..], &rare].concat(),
+        ),
+        group(
+            ClusterShape::bitnami(other),
+            &[&usual[..1], &rare[..1]].concat(),
+        ),
+        group(
+            ClusterShape::new(ClusterKind::Replication, one),
+            &replication,
+        ),
+        group(
+            ClusterShape::operator(ClusterKind::Replication, one),
             &[("scale::operated", SPOILS, scale::operated)],
         ),
     ];
@@ -839,9 +869,10 @@ fn scales(one: Version, other: Version) -> Vec<Group> {
 }
 
 /// What takes minutes of waiting, and is the same on every version; and the other sources.
-fn others(version: Version) -> Vec<Group> {
-    let (plain, bitnami) = (Shape::new(Kind::Galera, version), Shape::bitnami(version));
-    let operator = Shape::operator(Kind::Galera, version);
+fn others(version: MariadbSeries) -> Vec<Group> {
+    let plain = ClusterShape::new(ClusterKind::Galera, version);
+    let bitnami = ClusterShape::bitnami(version);
+    let operator = ClusterShape::operator(ClusterKind::Galera, version);
     let mut groups = vec![
         group(
             plain.clone(),
@@ -859,12 +890,12 @@ fn others(version: Version) -> Vec<Group> {
             ],
         ),
         group(
-            Shape::plain(
-                Plain {
-                    start: Start::Plain,
-                    ..Plain::default()
+            ClusterShape::plain(
+                PlainOptions {
+                    start: GaleraStart::WithoutRecovery,
+                    ..PlainOptions::default()
                 },
-                Kind::Galera,
+                ClusterKind::Galera,
                 version,
             ),
             &[("grastate::crash_loop", SPOILS, grastate::outage::crash_loop)],

@@ -1,6 +1,7 @@
-//! The selection that runs without `--all`: each command once per topology and source, each family of faults once.
+//! The selection that runs without `--all`: each command once per topology and source, each family
+//! of faults once.
 
-use bed::testing::shape::{Habit, Kind, Shape, Version};
+use bed::testing::shape::{ClusterKind, ClusterShape, Habit, MariadbSeries};
 
 use super::{KEEPS, SPOILS, group, habit_groups, mix_group};
 use crate::failover;
@@ -20,10 +21,10 @@ use crate::{backup, contents, released, restore};
 
 /// The longest groups come first, so that the others run beside them.
 pub(super) fn groups() -> Vec<Group> {
-    use Version::{V10_11, V11_8};
+    use MariadbSeries::{V10_11, V11_8};
     let mut groups = vec![
         group(
-            Shape::new(Kind::Galera, V11_8),
+            ClusterShape::new(ClusterKind::Galera, V11_8),
             &[
                 ("status::healthy_galera", KEEPS, status::healthy),
                 (
@@ -39,7 +40,7 @@ pub(super) fn groups() -> Vec<Group> {
             ],
         ),
         group(
-            Shape::operator(Kind::Galera, V11_8),
+            ClusterShape::operator(ClusterKind::Galera, V11_8),
             // The second one plays nearly every command.
             &[
                 ("status::healthy", KEEPS, status::healthy),
@@ -51,7 +52,7 @@ pub(super) fn groups() -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Replication, V10_11),
+            ClusterShape::new(ClusterKind::Replication, V10_11),
             &[
                 ("status::healthy_replication", KEEPS, status::healthy),
                 (
@@ -86,7 +87,7 @@ pub(super) fn groups() -> Vec<Group> {
             ],
         ),
         group(
-            Shape::bitnami(V11_8),
+            ClusterShape::bitnami(V11_8),
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 ("status::member_killed", KEEPS, galera::member_killed),
@@ -98,11 +99,11 @@ pub(super) fn groups() -> Vec<Group> {
             ],
         ),
         group(
-            Shape::new(Kind::Galera, V10_11),
+            ClusterShape::new(ClusterKind::Galera, V10_11),
             &[("grastate::crash", SPOILS, grastate::outage::crash)],
         ),
         group(
-            Shape::operator(Kind::Replication, V11_8),
+            ClusterShape::operator(ClusterKind::Replication, V11_8),
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 ("switchover::in_turn", KEEPS, switchover::in_turn),
@@ -114,10 +115,10 @@ pub(super) fn groups() -> Vec<Group> {
             ],
         ),
         group(
-            Shape {
+            ClusterShape {
                 storage_class: "bed-ext4",
                 size: "512Mi",
-                ..Shape::new(Kind::Single, V11_8)
+                ..ClusterShape::new(ClusterKind::Single, V11_8)
             },
             &[
                 ("status::healthy_single", KEEPS, status::healthy),
@@ -127,21 +128,21 @@ pub(super) fn groups() -> Vec<Group> {
             ],
         ),
         group(
-            Shape::bitnami_single(V11_8),
+            ClusterShape::bitnami_single(V11_8),
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 ("backup::without_socat", SPOILS, backup::without_socat),
             ],
         ),
         group(
-            Shape::new(Kind::Single, V11_8),
+            ClusterShape::new(ClusterKind::Single, V11_8),
             &[("released::dumps", SPOILS, released::dumps)],
         ),
     ];
     groups.extend(habit_groups(&[Habit::Sidecar], V11_8));
     groups.push(mix_group(10, V11_8));
     let nodes = group(
-        Shape::new(Kind::Galera, V11_8),
+        ClusterShape::new(ClusterKind::Galera, V11_8),
         &[
             ("status::dead_node", KEEPS, nodes::dead_node),
             ("status::api_server_down", SPOILS, nodes::api_server_down),

@@ -11,8 +11,8 @@ use crate::stage::{SOON, Stage};
 
 use super::{nothing_left, run, scale_back, scale_to_zero};
 
-/// The plugin is killed while its helper pods run: no Service or StatefulSet treats them as members, and Kubernetes ends and deletes
-/// them.
+/// The plugin is killed while its helper pods run: no Service or StatefulSet treats them as
+/// members, and Kubernetes ends and deletes them.
 pub fn killed_plugin(stage: &Stage) -> Result<()> {
     scale_to_zero(stage)?;
     let namespace = stage.cluster.namespace.as_str();
@@ -101,11 +101,12 @@ fn beside_its_volume(stage: &Stage, pod: &Value) -> Result<()> {
     let claim = pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"]
         .as_str()
         .context("it has a volume")?;
-    let claim = stage.cluster.get(&format!("pvc/{claim}"))?;
+    let claim = stage.cluster.get_object(&format!("pvc/{claim}"))?;
     let volume = claim["spec"]["volumeName"]
         .as_str()
         .context("it is bound")?;
-    let affinity = stage.cluster.get(&format!("pv/{volume}"))?["spec"]["nodeAffinity"].to_string();
+    let affinity =
+        stage.cluster.get_object(&format!("pv/{volume}"))?["spec"]["nodeAffinity"].to_string();
     ensure!(
         affinity.contains(&format!("\"{node}\"")),
         "a helper is on {node}, and its volume by {affinity}"
@@ -113,7 +114,8 @@ fn beside_its_volume(stage: &Stage, pod: &Value) -> Result<()> {
     Ok(())
 }
 
-/// The pod belongs to a Job and not to a set, mounts its volumes read-only, and has no init container of the set.
+/// The pod belongs to a Job and not to a set, mounts its volumes read-only, and has no init
+/// container of the set.
 fn harmless(pod: &Value) -> Result<()> {
     let owners = pod["metadata"]["ownerReferences"]
         .as_array()

@@ -1,5 +1,5 @@
-//! `galera grastate` on data directories that real servers left: the election, or the refusal, is correct, and no object of the plugin
-//! stays in the cluster.
+//! `galera grastate` on data directories that real servers left: the election, or the refusal, is
+//! correct, and no object of the plugin stays in the cluster.
 
 pub mod helpers;
 pub mod operator;
@@ -9,8 +9,8 @@ pub mod volumes;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::Source;
+use bed::testing::run::{ProcessOutput, wait_until};
+use bed::testing::shape::ManifestSource;
 use serde_json::{Value, json};
 
 use crate::stage::{SOON, Stage};
@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(240);
 pub struct Grastate {
     pub exit: i32,
     pub document: Value,
-    ended: Ended,
+    ended: ProcessOutput,
 }
 
 /// Runs `galera grastate … -o json`.
@@ -75,7 +75,8 @@ impl Grastate {
             .with_context(|| format!("no {name}:\n{}", self.told()))
     }
 
-    /// The pod that the operator would start, if that is known without its recovery, and whether the plugin elects another one.
+    /// The pod that the operator would start, if that is known without its recovery, and whether
+    /// the plugin elects another one.
     pub fn of_operator(&self) -> Result<(Option<&str>, bool)> {
         let choice = &self.document["operator"];
         let differs = choice["differs"].as_bool();
@@ -143,7 +144,7 @@ pub fn nothing_left(stage: &Stage) -> Result<()> {
 
 /// Suspends mariadb-operator, so that it starts no member while files are read.
 pub fn hands_off(stage: &Stage) -> Result<()> {
-    if stage.cluster.shape.source == Source::Operator {
+    if stage.cluster.shape.source == ManifestSource::Operator {
         suspend(stage)
     } else {
         Ok(())
@@ -166,7 +167,8 @@ pub fn stop_in_order(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Scales the set to 0 and deletes the pods that the controller leaves: under OrderedReady it stops at the first unready pod.
+/// Scales the set to 0 and deletes the pods that the controller leaves: under OrderedReady it stops
+/// at the first unready pod.
 pub fn scale_to_zero(stage: &Stage) -> Result<()> {
     hands_off(stage)?;
     stage
@@ -177,7 +179,7 @@ pub fn scale_to_zero(stage: &Stage) -> Result<()> {
         let pods = stage.cluster.pods()?;
         rounds += 1;
         // Pods that can stop by themselves get time to stop in order.
-        if rounds % 40 == 0 || pods.iter().all(|pod| !pod.ready) {
+        if rounds % 40 == 0 || pods.iter().all(|pod| !pod.is_ready) {
             let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
             if !names.is_empty() {
                 stage
@@ -192,12 +194,13 @@ pub fn scale_to_zero(stage: &Stage) -> Result<()> {
     .map(drop)
 }
 
-/// Starts the set again. Its own start script bootstraps the member that is marked as safe, or the operator recovers the cluster.
+/// Starts the set again. Its own start script bootstraps the member that is marked as safe, or the
+/// operator recovers the cluster.
 pub fn scale_back(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
-    if stage.cluster.shape.source == Source::Operator {
+    if stage.cluster.shape.source == ManifestSource::Operator {
         resume(stage)?;
     }
     stage.cluster.wait_healthy(RECOVERY).map(drop)
@@ -221,12 +224,12 @@ pub fn on_volume(stage: &Stage, ordinal: u32, script: &str) -> Result<String> {
                 "name": "trial", "image": format!("bed.local/mariadb:{}", stage.cluster.shape.version), "imagePullPolicy": "IfNotPresent",
                 "command": ["bash", "-ec", script], "volumeMounts": [{"name": "data", "mountPath": mount}],
             }],
-            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": format!("{}-db-{ordinal}", layout.claim)}}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": format!("{}-db-{ordinal}", layout.claim_name)}}],
         },
     });
     stage.cluster.apply(&[pod])?;
     wait_until("the script is done", SOON, || {
-        let phase = stage.cluster.get(&format!("pod/{name}"))?["status"]["phase"].clone();
+        let phase = stage.cluster.get_object(&format!("pod/{name}"))?["status"]["phase"].clone();
         ensure!(phase == "Succeeded", "it is {phase}");
         Ok(())
     })?;

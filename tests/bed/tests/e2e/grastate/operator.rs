@@ -1,4 +1,5 @@
-//! Clusters of mariadb-operator: helper pods contain no part of its pods that they do not need, and it starts the predicted member.
+//! Clusters of mariadb-operator: helper pods contain no part of its pods that they do not need, and
+//! it starts the predicted member.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +15,8 @@ use super::helpers::helper_pods;
 use super::outage::{crashed, stopped_cleanly};
 use super::{scale_back, stop_in_order};
 
-/// Row 4: the operator starts the member that stopped last at once, and the plugin elects the same one.
+/// Row 4: the operator starts the member that stopped last at once, and the plugin elects the same
+/// one.
 pub fn clean_stop(stage: &Stage) -> Result<()> {
     stop_in_order(stage)?;
     let seen = stopped_cleanly(stage)?;
@@ -28,7 +30,8 @@ pub fn clean_stop(stage: &Stage) -> Result<()> {
     stage.said("a clean stop in order", &seen.said())
 }
 
-/// Rows 2 and 6: the operator recovers positions by itself, and takes the higher ordinal among equals.
+/// Rows 2 and 6: the operator recovers positions by itself, and takes the higher ordinal among
+/// equals.
 pub fn crash(stage: &Stage) -> Result<()> {
     let seen = recovery_keeps_to_the_data(stage)?;
     ensure!(seen == (Some("db-1".to_owned()), false), "{seen:?}");
@@ -36,14 +39,16 @@ pub fn crash(stage: &Stage) -> Result<()> {
     has_started(stage, "db-1")
 }
 
-/// The same without waiting for the operator's own recovery, which takes minutes: only the prediction.
+/// The same without waiting for the operator's own recovery, which takes minutes: only the
+/// prediction.
 pub fn crash_at_rest(stage: &Stage) -> Result<()> {
     let seen = recovery_keeps_to_the_data(stage)?;
     ensure!(seen == (Some("db-1".to_owned()), false), "{seen:?}");
     Ok(())
 }
 
-/// No helper pod has the operator's init container, agent or token, or can write to its configuration.
+/// No helper pod has the operator's init container, agent or token, or can write to its
+/// configuration.
 fn recovery_keeps_to_the_data(stage: &Stage) -> Result<(Option<String>, bool)> {
     let (seen, pods) = watching(stage, || crashed(stage))?;
     for kind in ["inspect", "recover"] {
@@ -118,7 +123,7 @@ fn watching<T>(
 
 /// The member that the operator's own recovery bootstrapped is `pod`.
 fn has_started(stage: &Stage, pod: &str) -> Result<()> {
-    let recovery = stage.cluster.get("mariadb/db")?["status"]["galeraRecovery"].clone();
+    let recovery = stage.cluster.get_object("mariadb/db")?["status"]["galeraRecovery"].clone();
     ensure!(
         recovery["bootstrap"]["pod"] == pod,
         "{pod} was predicted, and the recovery was {recovery:#}"

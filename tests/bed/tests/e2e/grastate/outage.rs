@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use bed::testing::cluster::Pod;
-use bed::testing::faults::Lasting;
+use bed::testing::cluster::PodInfo;
+use bed::testing::faults::ActiveFault;
 use bed::testing::run::wait_until;
 use mysql::prelude::Queryable;
 
@@ -49,7 +49,8 @@ pub fn stopped_cleanly(stage: &Stage) -> Result<Grastate> {
     Ok(seen)
 }
 
-/// Row 5: all stopped at the same moment, so none is marked as the last one. The elected member has the highest position.
+/// Row 5: all stopped at the same moment, so none is marked as the last one. The elected member has
+/// the highest position.
 pub fn simultaneous_stop(stage: &Stage) -> Result<()> {
     hands_off(stage)?;
     stage
@@ -123,11 +124,12 @@ pub fn crashed(stage: &Stage) -> Result<Grastate> {
     Ok(seen)
 }
 
-/// Kills all servers while db-2 is disconnected and twenty rows behind. Returns their last positions.
+/// Kills all servers while db-2 is disconnected and twenty rows behind. Returns their last
+/// positions.
 pub fn die(stage: &Stage) -> Result<[u64; 3]> {
     let (seqnos, cut) = leave_behind(stage)?;
     kill(stage, &[0, 1, 2])?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     Ok(seqnos)
 }
 
@@ -144,8 +146,9 @@ pub fn kill(stage: &Stage, ordinals: &[u32]) -> Result<()> {
     stage.faults.kill_servers(&pods)
 }
 
-/// Disconnects db-2 while the others write twenty rows. Returns the positions, and the network partition.
-pub fn leave_behind(stage: &Stage) -> Result<([u64; 3], Vec<Lasting>)> {
+/// Disconnects db-2 while the others write twenty rows. Returns the positions, and the network
+/// partition.
+pub fn leave_behind(stage: &Stage) -> Result<([u64; 3], Vec<ActiveFault>)> {
     hands_off(stage)?;
     let pods = stage.cluster.pods()?;
     let [a, b, c] = pods.as_slice() else {
@@ -158,7 +161,7 @@ pub fn leave_behind(stage: &Stage) -> Result<([u64; 3], Vec<Lasting>)> {
         .query_drop("DROP TABLE IF EXISTS trial.ahead")?;
     let cut = stage.faults.partition(&[a, b], &[c])?;
     stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     write_rows(stage, a)?;
     let mut seqnos = [0; 3];
@@ -176,8 +179,9 @@ pub fn leave_behind(stage: &Stage) -> Result<([u64; 3], Vec<Lasting>)> {
 }
 
 /// Writes twenty rows, to be counted afterwards.
-pub fn write_rows(stage: &Stage, pod: &Pod) -> Result<()> {
-    // The operator may have been suspended before it created the account and the database of the writers.
+pub fn write_rows(stage: &Stage, pod: &PodInfo) -> Result<()> {
+    // The operator may have been suspended before it created the account and the database of the
+    // writers.
     let mut writer = stage.cluster.connect(pod)?;
     writer.query_drop("CREATE DATABASE IF NOT EXISTS trial")?;
     writer.query_drop("CREATE TABLE IF NOT EXISTS trial.ahead (id INT PRIMARY KEY)")?;
@@ -187,15 +191,15 @@ pub fn write_rows(stage: &Stage, pod: &Pod) -> Result<()> {
     Ok(())
 }
 
-/// Rows 6 and 19: the members crash-loop. Files are read in the seconds in which a container runs. Recovery disturbs no start and does
-/// not wait without limit, and no helper pod stays.
+/// Rows 6 and 19: the members crash-loop. Files are read in the seconds in which a container runs.
+/// Recovery disturbs no start and does not wait without limit, and no helper pod stays.
 pub fn crash_loop(stage: &Stage) -> Result<()> {
     die(stage)?;
     wait_until("a container waits for its next start", SOON * 2, || {
         let pods = stage.cluster.pods()?;
         ensure!(
             pods.iter()
-                .any(|pod| pod.container.contains("CrashLoopBackOff")),
+                .any(|pod| pod.container_state.contains("CrashLoopBackOff")),
             "{pods:?}"
         );
         Ok(())
@@ -231,7 +235,8 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Rows 7 and 8: joiner and donor die during an SST. The incomplete copy is never elected, whatever position it reports.
+/// Rows 7 and 8: joiner and donor die during an SST. The incomplete copy is never elected, whatever
+/// position it reports.
 pub fn half_copy(stage: &Stage) -> Result<()> {
     die_in_copy(stage)?;
     scale_to_zero(stage)?;
@@ -281,7 +286,8 @@ pub fn die_in_copy(stage: &Stage) -> Result<()> {
             .exec(ordinal, &format!("rm -f {datadir}/gvwstate.dat"), "")
             .ok();
     }
-    // Killed before the set is scaled to 0: a parallel set would stop all of them at once, and cleanly.
+    // Killed before the set is scaled to 0: a parallel set would stop all of them at once, and
+    // cleanly.
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     stage
         .cluster

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::run::wait_until;
-use bed::testing::shape::Source;
+use bed::testing::shape::ManifestSource;
 use serde_json::{Value, json};
 
 use crate::stage::{SOON, Stage};
@@ -20,7 +20,7 @@ pub fn foreign_history(stage: &Stage) -> Result<()> {
         .as_str()
         .unwrap_or_default();
     ensure!(message.contains("650ade90 by db-2"), "{message}");
-    if stage.cluster.shape.source == Source::Operator {
+    if stage.cluster.shape.source == ManifestSource::Operator {
         // The operator would not read the third volume.
         ensure!(
             seen.of_operator()? == (Some("db-0"), true),
@@ -48,8 +48,8 @@ pub fn foreign_history(stage: &Stage) -> Result<()> {
 /// Row 9. The set is scaled to 0, so only the gap between the other PVCs shows that one is missing.
 pub fn volume_gone(stage: &Stage) -> Result<()> {
     stop_in_order(stage)?;
-    let claim = format!("{}-db-1", stage.cluster.shape.layout().claim);
-    let before = stage.cluster.get(&format!("pvc/{claim}"))?;
+    let claim = format!("{}-db-1", stage.cluster.shape.layout().claim_name);
+    let before = stage.cluster.get_object(&format!("pvc/{claim}"))?;
     stage
         .cluster
         .kubectl(&["delete", "pvc", &claim, "--wait=true"])?;
@@ -74,10 +74,11 @@ pub fn volume_gone(stage: &Stage) -> Result<()> {
     stage.said("the volume claim of db-1 is gone", &seen.said())
 }
 
-/// Row 9, with a node that is lost together with the disk of its member: no pod is created that could only wait for that node.
+/// Row 9, with a node that is lost together with the disk of its member: no pod is created that
+/// could only wait for that node.
 pub fn lost_node(stage: &Stage) -> Result<()> {
     let node = stage.cluster.pod(1)?.node()?.to_owned();
-    let claim = format!("{}-db-1", stage.cluster.shape.layout().claim);
+    let claim = format!("{}-db-1", stage.cluster.shape.layout().claim_name);
     stop_in_order(stage)?;
     let off = stage.faults.power_off(&node)?;
     is_ready(stage, &node, "Unknown")?;
@@ -126,8 +127,8 @@ fn is_ready(stage: &Stage, node: &str, wanted: &str) -> Result<()> {
     .map(drop)
 }
 
-/// A PVC like the deleted one, for the same node. The scheduler could place the new volume on the node of the next pod's volume, and that
-/// pod would then fit on no node.
+/// A PVC like the deleted one, for the same node. The scheduler could place the new volume on the
+/// node of the next pod's volume, and that pod would then fit on no node.
 fn on_its_node(before: &Value) -> Result<Value> {
     const NODE: &str = "volume.kubernetes.io/selected-node";
     let metadata = &before["metadata"];

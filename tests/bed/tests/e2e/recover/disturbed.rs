@@ -1,16 +1,17 @@
-//! `galera recover` with interference: another client scales the set, started servers are killed, or helper pods are refused. There is
-//! never a second primary component, and no acknowledged row is lost.
+//! `galera recover` with interference: another client scales the set, started servers are killed,
+//! or helper pods are refused. There is never a second primary component, and no acknowledged row
+//! is lost.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use bed::images::Pair;
-use bed::testing::cluster::{Pod, Wsrep};
+use bed::images::UpgradePair;
+use bed::testing::cluster::{PodInfo, WsrepStatus};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::writers::{Target, Writers, Written};
+use bed::testing::writers::{WriteReport, WriteTarget, Writers};
 use serde_json::{Value, json};
 
 use crate::grastate::outage;
@@ -21,15 +22,16 @@ use crate::upgrade::{PATIENT, are};
 use super::rows::{RECOVER, standing};
 use super::{Recover, is_whole, run};
 
-/// Runs `work` after all servers were killed under the writers, which continue when a server accepts writes again; no saved view is left.
+/// Runs `work` after all servers were killed under the writers, which continue when a server
+/// accepts writes again; no saved view is left.
 pub(super) fn outage_under_load(
     stage: &Stage,
     work: impl FnOnce() -> Result<Recover>,
-) -> Result<(Recover, Written)> {
+) -> Result<(Recover, WriteReport)> {
     let history = stage.wsrep(0)?.state_uuid;
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         &stage.folder.join("acknowledged"),
     )?;
@@ -40,10 +42,10 @@ pub(super) fn outage_under_load(
     stage.cluster.wait_healthy(SOON * 3)?;
     let written = writers.stop()?;
     is_whole(stage, &history)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     eprintln!(
         "         {} rows, {:.1} s, {}",
-        written.acknowledged.rows(),
+        written.acknowledged.row_count(),
         recovered.took.as_secs_f32(),
         recovered.said()
     );
@@ -54,13 +56,13 @@ pub(super) fn record(
     stage: &Stage,
     fault: &str,
     did: &str,
-    (recovered, written): &(Recover, Written),
+    (recovered, written): &(Recover, WriteReport),
 ) -> Result<()> {
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: fault.to_owned(),
-        did: did.to_owned(),
-        took: Some(recovered.took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: did.to_owned(),
+        duration: Some(recovered.took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -95,13 +97,14 @@ pub(super) fn scaled(stage: &Stage, replicas: u32) -> Result<()> {
         .map(drop)
 }
 
-/// No server is Primary without the bootstrap node; `None`: the bootstrap node cannot be queried yet.
+/// No server is Primary without the bootstrap node; `None`: the bootstrap node cannot be queried
+/// yet.
 pub(super) fn one_cluster(stage: &Stage, bootstrap_node: &str) -> Result<Option<()>> {
-    let ask = |pod: &Pod| {
+    let ask = |pod: &PodInfo| {
         stage
             .cluster
             .connect(pod)
-            .and_then(|mut server| Wsrep::of(&mut server))
+            .and_then(|mut server| WsrepStatus::query(&mut server))
             .ok()
     };
     let Some(first) = ask(&stage.cluster.pod_named(bootstrap_node)?) else {
@@ -113,10 +116,10 @@ pub(super) fn one_cluster(stage: &Stage, bootstrap_node: &str) -> Result<Option<
         .into_iter()
         .filter(|pod| pod.name != bootstrap_node)
     {
-        let Some(wsrep) = ask(&pod).filter(|wsrep| wsrep.status == "Primary") else {
+        let Some(wsrep) = ask(&pod).filter(|wsrep| wsrep.cluster_status == "Primary") else {
             continue;
         };
-        let together = wsrep.state_uuid == first.state_uuid && wsrep.size > 1;
+        let together = wsrep.state_uuid == first.state_uuid && wsrep.cluster_size > 1;
         ensure!(
             together,
             "{}: {wsrep:?}, {bootstrap_node}: {first:?}",
@@ -126,7 +129,8 @@ pub(super) fn one_cluster(stage: &Stage, bootstrap_node: &str) -> Result<Option<
     Ok(Some(()))
 }
 
-/// Another client sets `replicas: 3`, once while no server runs and once while only the bootstrap node runs.
+/// Another client sets `replicas: 3`, once while no server runs and once while only the bootstrap
+/// node runs.
 pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
         let stopped = |set: &Value, _: &[String]| set["spec"]["replicas"] == 0;
@@ -165,7 +169,7 @@ pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
         resumed.ended(0, "done")?;
         Ok(resumed)
     })?;
-    let claim = format!("pvc/{}-db-3", stage.cluster.shape.layout().claim);
+    let claim = format!("pvc/{}-db-3", stage.cluster.shape.layout().claim_name);
     stage
         .cluster
         .kubectl(&["delete", &claim, "--ignore-not-found"])?;
@@ -178,7 +182,8 @@ pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The bootstrap node is killed before a member has joined it, and the plugin checks everything again.
+/// The bootstrap node is killed before a member has joined it, and the plugin checks everything
+/// again.
 pub fn bootstrap_node_killed(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
         let bootstraps = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
@@ -202,7 +207,8 @@ pub fn bootstrap_node_killed(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The bootstrap node is evicted after the first member has joined: that member keeps the cluster running.
+/// The bootstrap node is evicted after the first member has joined: that member keeps the cluster
+/// running.
 pub fn bootstrap_node_evicted(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
         let joined = |set: &Value, pods: &[String]| {
@@ -238,7 +244,7 @@ fn evict(stage: &Stage, pod: &str) -> Result<()> {
         stage.cluster.namespace
     );
     // The budget allows one pod to be unavailable, and the two others do not exist.
-    let budget = stage.cluster.get("pdb/db")?;
+    let budget = stage.cluster.get_object("pdb/db")?;
     stage.cluster.kubectl(&["delete", "pdb", "db"])?;
     let evicted =
         stage
@@ -251,7 +257,8 @@ fn evict(stage: &Stage, pod: &str) -> Result<()> {
     evicted.map(drop)
 }
 
-/// A quota, and an admission policy, refuse helper pods: the plugin finds this out before it stops anything.
+/// A quota, and an admission policy, refuse helper pods: the plugin finds this out before it stops
+/// anything.
 pub fn helpers_refused(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
         let before = standing(stage)?;
@@ -270,7 +277,7 @@ pub fn helpers_refused(stage: &Stage) -> Result<()> {
             );
             let journal = stage
                 .cluster
-                .get("configmap/kubectl-mariadb.db")
+                .get_object("configmap/kubectl-mariadb.db")
                 .unwrap_or_default();
             ensure!(
                 journal["data"]["current"].is_null(),
@@ -284,7 +291,8 @@ pub fn helpers_refused(stage: &Stage) -> Result<()> {
         });
         stage.cluster.apply(&[quota])?;
         wait_until("the quota counts", SOON, || {
-            let used = stage.cluster.get("resourcequota/tight")?["status"]["used"]["pods"].clone();
+            let used =
+                stage.cluster.get_object("resourcequota/tight")?["status"]["used"]["pods"].clone();
             ensure!(used == "3", "used: {used}");
             Ok(())
         })?;
@@ -385,10 +393,10 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
     )
 }
 
-/// All die while an upgrade is paused at a partition. A set that is scaled to 0 loses its older revision, so the user has to decide
-/// first.
+/// All die while an upgrade is paused at a partition. A set that is scaled to 0 loses its older
+/// revision, so the user has to decide first.
 pub fn paused_partition(stage: &Stage) -> Result<()> {
-    let Pair { newest, other } = &stage.images;
+    let UpgradePair { newest, other } = &stage.images;
     done(
         stage,
         &[
@@ -450,7 +458,8 @@ pub fn paused_partition(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 21: the bootstrap option was left in the pod template. The next server that starts would bootstrap a second cluster.
+/// Row 21: the bootstrap option was left in the pod template. The next server that starts would
+/// bootstrap a second cluster.
 pub fn switch_left(stage: &Stage) -> Result<()> {
     let held = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 3}}}}).to_string();
     stage
@@ -503,14 +512,15 @@ pub fn switch_left(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 36: one member has the weight of the majority, and still runs. No member is forced to be primary; the others join it.
+/// Row 36: one member has the weight of the majority, and still runs. No member is forced to be
+/// primary; the others join it.
 pub fn heavy_member(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let uid = stage.cluster.pod(0)?.uid;
     weigh(stage, 3)?;
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Pod(0),
+        &WriteTarget::Pod(0),
         3,
         &stage.folder.join("acknowledged"),
     )?;
@@ -526,7 +536,7 @@ pub fn heavy_member(stage: &Stage) -> Result<()> {
     );
     weigh(stage, 1)?;
     is_whole(stage, &history)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     let did = format!("forced nothing; {}", recovered.said());
     record(
         stage,

@@ -1,15 +1,15 @@
-//! Recoveries that stop with one member while no Service leads clients to it (safety A10), and sets that a user has scaled to 0, with the
-//! usual reasons for that.
+//! Recoveries that stop with one member while no Service leads clients to it (safety A10), and sets
+//! that a user has scaled to 0, with the usual reasons for that.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::cluster::Wsrep;
-use bed::testing::faults::Lasting;
-use bed::testing::reliability::Record;
+use bed::testing::cluster::WsrepStatus;
+use bed::testing::faults::ActiveFault;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::Source;
+use bed::testing::shape::ManifestSource;
 use serde_json::Value;
 
 use crate::grastate::{outage, scale_to_zero};
@@ -61,7 +61,7 @@ fn led_to(stage: &Stage) -> Result<usize> {
 
 /// One member is bootstrapped, and no client Service leads to it until `operation resume`.
 pub fn on_hold(stage: &Stage) -> Result<()> {
-    if stage.cluster.shape.source == Source::Operator {
+    if stage.cluster.shape.source == ManifestSource::Operator {
         steering::account(stage)?;
     }
     let mut held = String::new();
@@ -95,8 +95,9 @@ pub fn on_hold(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Row 11: the majority dies, and a user makes the member primary that is behind. The others crash meanwhile: the group rejects them at
-/// their next start, and at the one after that they would discard transactions that only they have.
+/// Row 11: the majority dies, and a user makes the member primary that is behind. The others crash
+/// meanwhile: the group rejects them at their next start, and at the one after that they would
+/// discard transactions that only they have.
 pub fn wrong_one_bootstrapped(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     wrong_one(stage)?;
@@ -119,15 +120,15 @@ pub fn wrong_one_bootstrapped(stage: &Stage) -> Result<()> {
         .findings()
         .find(|finding| finding["code"] == "MDB256")
         .map(|finding| finding["summary"].to_string());
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "one member cut off; the majority writes on, then dies, and somebody runs `pc.bootstrap` on that one".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "`status`: MDB256 {}, before their second start, with the command that stops them; `galera recover` refused; from the stopped \
              set `galera recover --replicas 3` elected one of the majority, and the other side took a full copy",
             said.unwrap_or_default().trim_matches('"')
         ),
-        took: Some(took),
-        acknowledged: Some(20),
+        duration: Some(took),
+        acknowledged_rows: Some(20),
     })
 }
 
@@ -138,8 +139,11 @@ pub fn wrong_one_killed(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .sql(2, "INSERT INTO trial.of_the_wrong_one VALUES (1)")?;
-    // A frozen server does not receive the signal to stop: it is killed when its grace period is over.
-    let frozen = stage.faults.pause(&stage.cluster.pod(2)?, "mariadbd")?;
+    // A frozen server does not receive the signal to stop: it is killed when its grace period is
+    // over.
+    let frozen = stage
+        .faults
+        .pause_process(&stage.cluster.pod(2)?, "mariadbd")?;
     scale_to_zero(stage)?;
     frozen.heal()?;
     let took = without_the_wrong_one(stage, &history)?;
@@ -152,13 +156,13 @@ pub fn wrong_one_killed(stage: &Stage) -> Result<()> {
             "db-{ordinal} holds a row of the component that was given up"
         );
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "one member cut off; the majority dies, somebody runs `pc.bootstrap` on that one, clients write there, and it is killed".to_owned(),
-        did: "`galera recover --replicas 3` told from the view it left that it was alone, elected one of the majority, and said that its rows \
+        plugin_actions: "`galera recover --replicas 3` told from the view it left that it was alone, elected one of the majority, and said that its rows \
               are erased by a full copy"
             .to_owned(),
-        took: Some(took),
-        acknowledged: Some(20),
+        duration: Some(took),
+        acknowledged_rows: Some(20),
     })
 }
 
@@ -170,17 +174,17 @@ fn wrong_one(stage: &Stage) -> Result<()> {
     )?;
     let (seqnos, cut) = outage::leave_behind(stage)?;
     outage::kill(stage, &[0, 1])?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     ensure!(seqnos[2] < seqnos[0], "{seqnos:?}");
-    // A member that joins db-2 before it is primary would share its component, and no data would be lost. So db-2 is made primary when
-    // both others have just begun to wait for their next start.
+    // A member that joins db-2 before it is primary would share its component, and no data would be
+    // lost. So db-2 is made primary when both others have just begun to wait for their next start.
     let mut since: Option<Instant> = None;
     wait_until("the wrong one is Primary, alone", SOON * 7, || {
         let waits = |ordinal| {
             stage
                 .cluster
                 .pod(ordinal)
-                .map(|pod| pod.restarts > 2 && pod.container.contains("CrashLoopBackOff"))
+                .map(|pod| pod.restarts > 2 && pod.container_state.contains("CrashLoopBackOff"))
         };
         since = if waits(0)? && waits(1)? {
             since.or_else(|| Some(Instant::now()))
@@ -189,7 +193,8 @@ fn wrong_one(stage: &Stage) -> Result<()> {
         };
         let for_now = since.is_some_and(|since| since.elapsed() < Duration::from_secs(20));
         ensure!(for_now, "one of them tries, or has waited for long");
-        let alone = |wsrep: &Wsrep| wsrep.status == "Primary" && wsrep.size == 1;
+        let alone =
+            |wsrep: &WsrepStatus| wsrep.cluster_status == "Primary" && wsrep.cluster_size == 1;
         if !alone(&stage.wsrep(2)?) {
             pc_bootstrap(stage, 2)?;
             thread::sleep(Duration::from_secs(1));
@@ -201,7 +206,8 @@ fn wrong_one(stage: &Stage) -> Result<()> {
     .map(drop)
 }
 
-/// Recovers from the stopped set: a member of the majority is bootstrapped, and the plan says what happens to the other side.
+/// Recovers from the stopped set: a member of the majority is bootstrapped, and the plan says what
+/// happens to the other side.
 fn without_the_wrong_one(stage: &Stage, history: &str) -> Result<Duration> {
     let recovered = from_zero(stage)?;
     is_whole(stage, history)?;
@@ -243,15 +249,16 @@ fn from_zero(stage: &Stage) -> Result<super::Recover> {
     Ok(recovered)
 }
 
-/// The plugin is killed when it has recorded the bootstrap node. A user scales the set up, its first server starts and finds no primary
-/// component, and the set is scaled down again: it looks as before, but the recorded positions are outdated.
+/// The plugin is killed when it has recorded the bootstrap node. A user scales the set up, its
+/// first server starts and finds no primary component, and the set is scaled down again: it looks
+/// as before, but the recorded positions are outdated.
 pub fn scaled_and_back(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
         // Helper pods have to start before anything is written, which takes some seconds.
         let elected = |_: &Value, _: &[String]| {
             let journal = stage
                 .cluster
-                .get("configmap/kubectl-mariadb.db")
+                .get_object("configmap/kubectl-mariadb.db")
                 .map(|journal| journal["data"]["current"].to_string());
             journal.is_ok_and(|journal| {
                 journal
@@ -270,7 +277,7 @@ pub fn scaled_and_back(stage: &Stage) -> Result<()> {
         wait_until("db-0 has tried to start", SOON * 3, || {
             let tried = stage.cluster.pod(0)?;
             ensure!(
-                tried.restarts > 0 || tried.container.contains("running"),
+                tried.restarts > 0 || tried.container_state.contains("running"),
                 "{tried:?}"
             );
             Ok(())

@@ -1,5 +1,5 @@
-//! Outages in which data loss cannot be avoided: servers that did not flush their log at each commit, and a lost node. Only the announced
-//! data is lost.
+//! Outages in which data loss cannot be avoided: servers that did not flush their log at each
+//! commit, and a lost node. Only the announced data is lost.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::shape::DATABASE;
-use bed::testing::writers::{Acknowledged, Target, Writers};
+use bed::testing::shape::WRITER_DATABASE;
+use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use mysql::prelude::Queryable;
 
 use crate::grastate::outage;
@@ -19,20 +19,22 @@ use crate::stage::{SOON, Stage};
 use super::rows::RECOVER;
 use super::{is_whole, run};
 
-/// All servers are killed while they change a table. Galera has a zero UUID in every `grastate.dat` then, as in data that must not be used.
+/// All servers are killed while they change a table. Galera has a zero UUID in every `grastate.dat`
+/// then, as in data that must not be used.
 pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
-    let (cluster, history) = (&stage.cluster, stage.wsrep(0)?.state_uuid);
+    let cluster = &stage.cluster;
+    let history = stage.wsrep(0)?.state_uuid;
     let datadir = cluster.shape.layout().datadir;
     cluster.sql(
         0,
-        &format!("CREATE TABLE {DATABASE}.wide (id INT PRIMARY KEY, t VARCHAR(200))"),
+        &format!("CREATE TABLE {WRITER_DATABASE}.wide (id INT PRIMARY KEY, t VARCHAR(200))"),
     )?;
     let rows = 400_000;
-    cluster.sql(0, &format!("INSERT INTO {DATABASE}.wide SELECT seq, REPEAT('x', 150) FROM {DATABASE}.seq_1_to_{rows}"))?;
+    cluster.sql(0, &format!("INSERT INTO {WRITER_DATABASE}.wide SELECT seq, REPEAT('x', 150) FROM {WRITER_DATABASE}.seq_1_to_{rows}"))?;
     let mut client = cluster.connect_writer(&cluster.pod(0)?)?;
     // Computing the column takes far longer than it takes to kill the servers.
     let change = format!(
-        "ALTER TABLE {DATABASE}.wide ADD COLUMN sum CHAR(32) AS (MD5(REPEAT(t, 300))) STORED, ALGORITHM=COPY"
+        "ALTER TABLE {WRITER_DATABASE}.wide ADD COLUMN sum CHAR(32) AS (MD5(REPEAT(t, 300))) STORED, ALGORITHM=COPY"
     );
     let changing = thread::spawn(move || client.query_drop(change));
     wait_until("all members change the table", SOON, || {
@@ -47,8 +49,9 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
         }
         Ok(())
     })?;
-    // Their `gvwstate.dat` stays: it tells them from members that wait for an SST. With it they would form a cluster with the zero
-    // UUID within seconds (MDB207), so db-2 is partitioned from the others until its pod is replaced.
+    // Their `gvwstate.dat` stays: it tells them from members that wait for an SST. With it they
+    // would form a cluster with the zero UUID within seconds (MDB207), so db-2 is partitioned from
+    // the others until its pod is replaced.
     let pods = cluster.pods()?;
     let _partition = stage.faults.partition(&[&pods[0], &pods[1]], &[&pods[2]])?;
     stage.faults.kill_servers(&pods)?;
@@ -62,7 +65,7 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
     let table = |ordinal| {
         cluster.sql(
             ordinal,
-            &format!("SELECT COUNT(*), MAX(id) FROM {DATABASE}.wide"),
+            &format!("SELECT COUNT(*), MAX(id) FROM {WRITER_DATABASE}.wide"),
         )
     };
     for ordinal in 0..3 {
@@ -72,22 +75,24 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
             table(ordinal)?
         );
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "all servers killed during ALTER TABLE: no state file has a state UUID".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "recovered all positions, and elected; {}",
             recovered.document["message"]
         ),
-        took: Some(recovered.took),
-        acknowledged: Some(rows),
+        duration: Some(recovered.took),
+        acknowledged_rows: Some(rows),
     })
 }
 
-/// Safety G2: with `innodb_flush_log_at_trx_commit` 2 a commit is in the memory of the kernel, which survives the death of the server;
-/// with 0 it is in the server for up to a second. Only the last rows of each writer are lost then, the same on all members.
+/// Safety G2: with `innodb_flush_log_at_trx_commit` 2 a commit is in the memory of the kernel,
+/// which survives the death of the server; with 0 it is in the server for up to a second. Only the
+/// last rows of each writer are lost then, the same on all members.
 pub fn not_flushed(stage: &Stage) -> Result<()> {
     let mut did = Vec::new();
-    let (mut rows, mut took) = (0, Vec::new());
+    let mut rows = 0;
+    let mut took = Vec::new();
     for flush in [2, 0, 2, 0] {
         let history = stage.wsrep(0)?.state_uuid;
         for ordinal in 0..3 {
@@ -98,7 +103,7 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
         }
         let writers = Writers::start(
             &stage.cluster,
-            &Target::Any,
+            &WriteTarget::Any,
             3,
             &stage.folder.join("acknowledged"),
         )?;
@@ -123,7 +128,7 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
         let (held, lost) = held_and_lost(stage, &written.acknowledged)?;
         eprintln!(
             "         flush {flush}: {lost} of {} rows lost, {:.1} s",
-            written.acknowledged.rows(),
+            written.acknowledged.row_count(),
             recovered.took.as_secs_f32()
         );
         ensure!(
@@ -132,33 +137,38 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
         );
         // One of the four seconds, and the time it took to kill the servers.
         ensure!(
-            lost * 2 <= written.acknowledged.rows(),
+            lost * 2 <= written.acknowledged.row_count(),
             "{lost} of {} rows are lost",
-            written.acknowledged.rows()
+            written.acknowledged.row_count()
         );
-        oracle::check(&stage.cluster, &held)?;
+        oracle::check_final_state(&stage.cluster, &held)?;
         did.push(format!(
             "flush {flush}: {lost} of {} lost",
-            written.acknowledged.rows()
+            written.acknowledged.row_count()
         ));
-        rows += held.rows();
+        rows += held.row_count();
         took.push(recovered.took);
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "all killed while writers write with innodb_flush_log_at_trx_commit 2 and 0, no saved view left".to_owned(),
-        did: format!("announced up to a second, and lost no more: {}", did.join(", ")),
-        took: took.into_iter().max(),
-        acknowledged: Some(rows),
+        plugin_actions: format!("announced up to a second, and lost no more: {}", did.join(", ")),
+        duration: took.into_iter().max(),
+        acknowledged_rows: Some(rows),
     })
 }
 
-/// The acknowledged rows that are still there, and the number of lost ones. Only the last rows may be lost.
-fn held_and_lost(stage: &Stage, acknowledged: &Acknowledged) -> Result<(Acknowledged, usize)> {
+/// The acknowledged rows that are still there, and the number of lost ones. Only the last rows may
+/// be lost.
+fn held_and_lost(
+    stage: &Stage,
+    acknowledged: &AcknowledgedRows,
+) -> Result<(AcknowledgedRows, usize)> {
     let mut server = stage.cluster.connect(&stage.cluster.pod(0)?)?;
-    let (mut held, mut lost) = (Vec::new(), 0);
+    let mut held = Vec::new();
+    let mut lost = 0;
     for (writer, promised) in acknowledged.0.iter().enumerate() {
         let present: BTreeSet<u64> = server
-            .query(format!("SELECT id FROM {DATABASE}.w{writer}"))?
+            .query(format!("SELECT id FROM {WRITER_DATABASE}.w{writer}"))?
             .into_iter()
             .collect();
         let kept: BTreeSet<u64> = promised.intersection(&present).copied().collect();
@@ -171,28 +181,29 @@ fn held_and_lost(stage: &Stage, acknowledged: &Acknowledged) -> Result<(Acknowle
         lost += promised.len() - kept.len();
         held.push(kept);
     }
-    Ok((Acknowledged(held), lost))
+    Ok((AcknowledgedRows(held), lost))
 }
 
-/// Row 9: all die, one of them with its node and its volume. The user accepts the loss of that member, which is rebuilt on a new volume.
+/// Row 9: all die, one of them with its node and its volume. The user accepts the loss of that
+/// member, which is rebuilt on a new volume.
 pub fn with_its_node(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let node = stage.cluster.pod(2)?.node()?.to_owned();
-    let claim = format!("pvc/{}-db-2", stage.cluster.shape.layout().claim);
-    let volume = stage.cluster.get(&claim)?["spec"]["volumeName"]
+    let claim = format!("pvc/{}-db-2", stage.cluster.shape.layout().claim_name);
+    let volume = stage.cluster.get_object(&claim)?["spec"]["volumeName"]
         .as_str()
         .context("a bound claim")?
         .to_owned();
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         &stage.folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(3));
     let off = stage.faults.power_off(&node)?;
     stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     outage::kill(stage, &[0, 1])?;
     let written = writers.stop()?;
@@ -243,7 +254,8 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
         given_up.took.as_secs_f32()
     );
     if given_up.ended.code != Some(0) {
-        // The others run by now. The PVC on the lost node prevents the mark on db-2, and the plugin says what to do.
+        // The others run by now. The PVC on the lost node prevents the mark on db-2, and the plugin
+        // says what to do.
         let advice = format!(
             "delete the PVC {} and resume",
             claim.trim_start_matches("pvc/")
@@ -259,15 +271,15 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
     );
     is_whole(stage, &history)?;
     // Two of three members acknowledged each row, and db-0 was one of them.
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     off.heal()?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "all die, one of them with its node and its volume".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "refused while it was silent, and until it was given up as {}; then whole, on a new volume",
             words.replace(&volume, "PV")
         ),
-        took: Some(given_up.took),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(given_up.took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

@@ -1,4 +1,5 @@
-//! `galera recover` with writers: from a total outage to every member Synced, and every acknowledged row there.
+//! `galera recover` with writers: from a total outage to every member Synced, and every
+//! acknowledged row there.
 
 pub mod disturbed;
 pub mod held;
@@ -9,21 +10,22 @@ pub mod rows;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
-use bed::testing::run::Ended;
-use bed::testing::writers::{Target, Writers};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::ProcessOutput;
+use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::Value;
 
 use crate::grastate::{nothing_left, outage};
 use crate::stage::{Expected, SOON, Stage};
 
-/// A recovery of three small members on a busy machine, and five attempts of 70 s each at a helper pod that cannot be scheduled.
+/// A recovery of three small members on a busy machine, and five attempts of 70 s each at a helper
+/// pod that cannot be scheduled.
 const LIMIT: Duration = Duration::from_secs(720);
 
 struct Recover {
-    ended: Ended,
+    ended: ProcessOutput,
     document: Value,
     took: Duration,
 }
@@ -92,7 +94,8 @@ impl Recover {
         Ok(())
     }
 
-    /// The bootstrap node that the plan named: the document of a completed operation lists no steps.
+    /// The bootstrap node that the plan named: the document of a completed operation lists no
+    /// steps.
     fn bootstrapped_from(&self, may: &[&str]) -> Result<()> {
         let told = self
             .ended
@@ -152,7 +155,7 @@ fn is_whole(stage: &Stage, history: &str) -> Result<()> {
         "name",
     ])?;
     ensure!(bare.trim().is_empty(), "left: {bare}");
-    let set = stage.cluster.get("statefulset/db")?;
+    let set = stage.cluster.get_object("statefulset/db")?;
     ensure!(
         set["spec"]["replicas"] == 3 && set["spec"]["ordinals"].is_null(),
         "{:#}",
@@ -163,15 +166,16 @@ fn is_whole(stage: &Stage, history: &str) -> Result<()> {
     stage.status(&Expected::default()).map(drop)
 }
 
-/// Row 2: all servers are killed under load, and no saved view is left: without a primary component, each start fails.
+/// Row 2: all servers are killed under load, and no saved view is left: without a primary
+/// component, each start fails.
 pub fn all_killed(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let whole = run(stage, &["galera", "recover", "-y"])?;
     whole.ended(0, "nothingToDo")?;
     // They never rest: the members have to join a cluster that is as busy as it can be.
-    let writers = Writers::steady(
+    let writers = Writers::start_steady(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         Duration::ZERO,
         &stage.folder.join("acknowledged"),
@@ -192,18 +196,18 @@ pub fn all_killed(stage: &Stage) -> Result<()> {
     eprintln!(
         "all_killed: whole after {:.1} s; {} rows acknowledged, longest gap {:.1} s",
         recovered.took.as_secs_f32(),
-        written.acknowledged.rows(),
+        written.acknowledged.row_count(),
         written.longest_gap.as_secs_f32()
     );
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "all servers killed while writers write, no saved view left".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "stopped what crashed, read and recovered all positions, elected; {}",
             recovered.document["message"]
         ),
-        took: Some(recovered.took),
-        acknowledged: Some(written.acknowledged.rows()),
+        duration: Some(recovered.took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
@@ -217,40 +221,42 @@ pub fn one_behind(stage: &Stage) -> Result<()> {
     recovered.bootstrapped_from(&["db-0", "db-1"])?;
     is_whole(stage, &history)?;
     holds_what_the_majority_wrote(stage, &recovered)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "one member cut off and behind, then all killed".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "did not elect the one behind; {}",
             recovered.document["message"]
         ),
-        took: Some(recovered.took),
-        acknowledged: None,
+        duration: Some(recovered.took),
+        acknowledged_rows: None,
     })
 }
 
-/// Row 12, and then the majority dies: the surviving member has fewer transactions than the dead ones.
+/// Row 12, and then the majority dies: the surviving member has fewer transactions than the dead
+/// ones.
 pub fn who_lives_knows_less(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let (seqnos, cut) = outage::leave_behind(stage)?;
     outage::kill(stage, &[0, 1])?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     ensure!(seqnos[2] < seqnos[0], "{seqnos:?}");
     let recovered = run(stage, &["galera", "recover", "-y"])?;
     recovered.ended(0, "done")?;
     is_whole(stage, &history)?;
     holds_what_the_majority_wrote(stage, &recovered)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "one member cut off; the majority writes on, then dies; the cut heals".to_owned(),
-        did: format!(
+        plugin_actions: format!(
             "did not run pc.bootstrap on the one that lived; {}",
             recovered.document["message"]
         ),
-        took: Some(recovered.took),
-        acknowledged: Some(20),
+        duration: Some(recovered.took),
+        acknowledged_rows: Some(20),
     })
 }
 
-/// Row 6 by the user's choice: the member behind is bootstrapped, after the user has accepted the named data loss.
+/// Row 6 by the user's choice: the member behind is bootstrapped, after the user has accepted the
+/// named data loss.
 pub fn chosen_behind(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let seqnos = outage::die(stage)?;
@@ -288,12 +294,12 @@ pub fn chosen_behind(stage: &Stage) -> Result<()> {
             accepted.told()
         );
     }
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "one member cut off and behind, then all killed; the user chooses that one".to_owned(),
-        did: "named what the others hold more and refused; done with exactly these words; all hold the same afterwards"
+        plugin_actions: "named what the others hold more and refused; done with exactly these words; all hold the same afterwards"
             .to_owned(),
-        took: Some(accepted.took),
-        acknowledged: None,
+        duration: Some(accepted.took),
+        acknowledged_rows: None,
     })
 }
 

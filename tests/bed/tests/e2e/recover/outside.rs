@@ -35,7 +35,7 @@ pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
         "{:#}",
         refused.document
     );
-    let configuration = cluster.get("configmap/db")?["data"]["db.cnf"]
+    let configuration = cluster.get_object("configmap/db")?["data"]["db.cnf"]
         .as_str()
         .unwrap_or_default()
         .replace("gcomm://", &format!("gcomm://{address},"));
@@ -78,7 +78,7 @@ fn scale(stage: &Stage, set: &str, replicas: u32) -> Result<()> {
         .kubectl(&["scale", &set, &format!("--replicas={replicas}")])?;
 
     wait_until("the StatefulSet is scaled", 2 * SOON, || {
-        let status = &stage.cluster.get(&set)?["status"];
+        let status = &stage.cluster.get_object(&set)?["status"];
         let counts = [&status["replicas"], &status["availableReplicas"]];
         ensure!(counts == [&json!(replicas); 2], "{set}: {status}");
         Ok(())

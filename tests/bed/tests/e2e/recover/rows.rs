@@ -1,14 +1,15 @@
-//! `galera recover` on more rows of the fault matrix: where it must change nothing, and where it must refuse.
+//! `galera recover` on more rows of the fault matrix: where it must change nothing, and where it
+//! must refuse.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
-use bed::testing::reliability::Record;
+use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
-use bed::testing::writers::{Target, Writers};
+use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::Value;
 
 use crate::grastate::{self, on_volume, outage, scale_to_zero};
@@ -20,7 +21,7 @@ pub const RECOVER: [&str; 3] = ["galera", "recover", "-y"];
 
 /// The generation of the set, which any change of it increments, and the pods.
 pub fn standing(stage: &Stage) -> Result<(Value, Vec<String>)> {
-    let generation = stage.cluster.get("statefulset/db")?["metadata"]["generation"].clone();
+    let generation = stage.cluster.get_object("statefulset/db")?["metadata"]["generation"].clone();
     Ok((
         generation,
         stage
@@ -32,12 +33,13 @@ pub fn standing(stage: &Stage) -> Result<(Value, Vec<String>)> {
     ))
 }
 
-/// Row 5: the pods of all are deleted at the same moment. None is marked as the last one, and no write is lost, whichever is elected.
+/// Row 5: the pods of all are deleted at the same moment. None is marked as the last one, and no
+/// write is lost, whichever is elected.
 pub fn simultaneous_stop(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         &stage.folder.join("acknowledged"),
     )?;
@@ -54,16 +56,17 @@ pub fn simultaneous_stop(stage: &Stage) -> Result<()> {
     recovered.ended(0, "done")?;
     let written = writers.stop()?;
     is_whole(stage, &history)?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage.record(Record {
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record(TrialRecord {
         fault: "the pods of all are deleted at one moment while writers write".to_owned(),
-        did: recovered.said(),
-        took: Some(recovered.took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: recovered.said(),
+        duration: Some(recovered.took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
-/// Rows 7 and 8: all die during an SST to db-2. A member with an incomplete SST is never the bootstrap node.
+/// Rows 7 and 8: all die during an SST to db-2. A member with an incomplete SST is never the
+/// bootstrap node.
 pub fn half_copy(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     outage::die_in_copy(stage)?;
@@ -75,17 +78,17 @@ pub fn half_copy(stage: &Stage) -> Result<()> {
     recovered.ended(0, "done")?;
     recovered.bootstrapped_from(&["db-0", "db-1"])?;
     is_whole(stage, &history)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "joiner and donor die in the middle of a state transfer, and the third with them"
             .to_owned(),
-        did: recovered.said(),
-        took: Some(recovered.took),
-        acknowledged: None,
+        plugin_actions: recovered.said(),
+        duration: Some(recovered.took),
+        acknowledged_rows: None,
     })
 }
 
-/// Row 8: the donor dies during an SST. The files that its SST script leaves in its data directory do not mean that its data is
-/// incomplete.
+/// Row 8: the donor dies during an SST. The files that its SST script leaves in its data directory
+/// do not mean that its data is incomplete.
 pub fn donor_killed(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     outage::write_rows(stage, &stage.cluster.pod(0)?)?;
@@ -126,16 +129,17 @@ pub fn donor_killed(stage: &Stage) -> Result<()> {
     recovered.ended(0, "done")?;
     is_whole(stage, &history)?;
     holds_what_the_majority_wrote(stage, &recovered)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the donor dies in the middle of a state transfer, and the others with it"
             .to_owned(),
-        did: format!("took the donor's directory for whole; {}", recovered.said()),
-        took: Some(recovered.took),
-        acknowledged: None,
+        plugin_actions: format!("took the donor's directory for whole; {}", recovered.said()),
+        duration: Some(recovered.took),
+        acknowledged_rows: None,
     })
 }
 
-/// Row 10: one volume is of another history. The plugin names it, and starts no member over it until the user has decided.
+/// Row 10: one volume is of another history. The plugin names it, and starts no member over it
+/// until the user has decided.
 pub fn foreign_history(stage: &Stage) -> Result<()> {
     const FOREIGN: &str = "650ade90-e4f7-11f1-9ccc-d3c02d18f50e";
     let history = stage.wsrep(0)?.state_uuid;
@@ -166,16 +170,17 @@ pub fn foreign_history(stage: &Stage) -> Result<()> {
     let recovered = run(stage, &RECOVER)?;
     recovered.ended(0, "done")?;
     is_whole(stage, &history)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "all killed, and the volume of db-2 is of another history, with the highest seqno"
             .to_owned(),
-        did: format!("{}; whole once that volume was empty", refused.said()),
-        took: Some(refused.took),
-        acknowledged: None,
+        plugin_actions: format!("{}; whole once that volume was empty", refused.said()),
+        duration: Some(refused.took),
+        acknowledged_rows: None,
     })
 }
 
-/// Row 13: a network partition between two members. Neither may continue alone; they recover when it heals.
+/// Row 13: a network partition between two members. Neither may continue alone; they recover when
+/// it heals.
 pub fn two_halves(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     stage
@@ -190,13 +195,13 @@ pub fn two_halves(stage: &Stage) -> Result<()> {
     let before = standing(stage)?;
     let cut = stage.faults.partition(&[a], &[b])?;
     stage.wait_wsrep("neither has the majority", &[0, 1], |wsrep| {
-        wsrep.status == "non-Primary"
+        wsrep.cluster_status == "non-Primary"
     })?;
     let began = Instant::now();
     let left_alone = thread::scope(|scope| {
         let recovery = scope.spawn(|| run(stage, &RECOVER));
         thread::sleep(Duration::from_secs(15));
-        let healed = cut.into_iter().try_for_each(Lasting::heal);
+        let healed = cut.into_iter().try_for_each(ActiveFault::heal);
         let ended = recovery
             .join()
             .map_err(|_| anyhow!("the recovery panicked"))?;
@@ -214,19 +219,22 @@ pub fn two_halves(stage: &Stage) -> Result<()> {
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     stage.cluster.wait_healthy(SOON * 3)?;
     is_whole(stage, &history)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "a cut between the two members of a cluster; it heals after 15 s".to_owned(),
-        did: format!("forced nothing; {}", left_alone.said()),
-        took: Some(took),
-        acknowledged: None,
+        plugin_actions: format!("forced nothing; {}", left_alone.said()),
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }
 
-/// Row 18: one server is frozen during all checks of the plugin, and for longer than the others wait for it.
+/// Row 18: one server is frozen during all checks of the plugin, and for longer than the others
+/// wait for it.
 pub fn frozen(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let before = standing(stage)?;
-    let asleep = stage.faults.pause(&stage.cluster.pod(2)?, "mariadbd")?;
+    let asleep = stage
+        .faults
+        .pause_process(&stage.cluster.pod(2)?, "mariadbd")?;
     let began = Instant::now();
     let seen = thread::scope(|scope| {
         let recovery = scope.spawn(|| run(stage, &RECOVER));
@@ -245,19 +253,19 @@ pub fn frozen(stage: &Stage) -> Result<()> {
         seen.told()
     );
     is_whole(stage, &history)?;
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "the server of db-2 sleeps (SIGSTOP) for 20 s".to_owned(),
-        did: format!("changed nothing; {}", seen.said()),
-        took: Some(took),
-        acknowledged: None,
+        plugin_actions: format!("changed nothing; {}", seen.said()),
+        duration: Some(took),
+        acknowledged_rows: None,
     })
 }
 
 /// How often all servers are killed in one trial.
 const ROUNDS: usize = 20;
 
-/// Row 2, repeated: all servers are killed while writers write. Every second time no saved view is left, and they cannot recover by
-/// themselves.
+/// Row 2, repeated: all servers are killed while writers write. Every second time no saved view is
+/// left, and they cannot recover by themselves.
 pub fn rounds(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let datadir = stage.cluster.shape.layout().datadir;
@@ -268,11 +276,12 @@ pub fn rounds(stage: &Stage) -> Result<()> {
         flush.trim() == "1",
         "innodb_flush_log_at_trx_commit is {flush}"
     );
-    let (mut rows, mut took) = (0, Vec::new());
+    let mut rows = 0;
+    let mut took = Vec::new();
     for round in 0..ROUNDS {
         let writers = Writers::start(
             &stage.cluster,
-            &Target::Any,
+            &WriteTarget::Any,
             3,
             &stage.folder.join("acknowledged"),
         )?;
@@ -292,14 +301,14 @@ pub fn rounds(stage: &Stage) -> Result<()> {
         );
         stage.cluster.wait_healthy(SOON * 2)?;
         let written = writers.stop()?;
-        oracle::check(&stage.cluster, &written.acknowledged)
+        oracle::check_final_state(&stage.cluster, &written.acknowledged)
             .with_context(|| format!("round {round}"))?;
         let how = if forgotten {
             "views gone"
         } else {
             "views saved"
         };
-        let count = written.acknowledged.rows();
+        let count = written.acknowledged.row_count();
         eprintln!(
             "         round {round}, {how}: {count} rows, {:.1} s, {}",
             recovered.took.as_secs_f32(),
@@ -312,15 +321,16 @@ pub fn rounds(stage: &Stage) -> Result<()> {
     }
     is_whole(stage, &history)?;
     took.sort_unstable();
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: format!("{ROUNDS} times: all servers killed while writers write, every second time without saved views"),
-        did: format!("whole each time; the time is the median of those {} that it had to recover", took.len()),
-        took: took.get(took.len() / 2).copied(),
-        acknowledged: Some(rows),
+        plugin_actions: format!("whole each time; the time is the median of those {} that it had to recover", took.len()),
+        duration: took.get(took.len() / 2).copied(),
+        acknowledged_rows: Some(rows),
     })
 }
 
-/// Row 2 without the plugin, for comparison: the steps of the vendor's manual, typed without a pause.
+/// Row 2 without the plugin, for comparison: the steps of the vendor's manual, typed without a
+/// pause.
 pub fn by_hand(stage: &Stage) -> Result<()> {
     const RECOVER: &str = "mariadbd --user=mysql --datadir=$PWD --socket=/tmp/socket --pid-file=/tmp/pid --skip-networking \
         --binlog-format=ROW --innodb-autoinc-lock-mode=2 --wsrep-on=ON --wsrep-cluster-address=gcomm:// \
@@ -329,7 +339,7 @@ pub fn by_hand(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let writers = Writers::start(
         &stage.cluster,
-        &Target::Any,
+        &WriteTarget::Any,
         3,
         &stage.folder.join("acknowledged"),
     )?;
@@ -363,13 +373,13 @@ pub fn by_hand(stage: &Stage) -> Result<()> {
     stage.cluster.wait_healthy(SOON * 3)?;
     let took = began.elapsed();
     let written = writers.stop()?;
-    oracle::check(&stage.cluster, &written.acknowledged)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     is_whole(stage, &history)?;
     eprintln!("         by hand {:.1} s", took.as_secs_f32());
-    stage.record(Record {
+    stage.record(TrialRecord {
         fault: "all servers killed while writers write, no saved view left: by hand, for comparison".to_owned(),
-        did: "nothing: scale to 0, a pod for each volume that recovers its position, one marked as safe, scale to 3".to_owned(),
-        took: Some(took),
-        acknowledged: Some(written.acknowledged.rows()),
+        plugin_actions: "nothing: scale to 0, a pod for each volume that recovers its position, one marked as safe, scale to 3".to_owned(),
+        duration: Some(took),
+        acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

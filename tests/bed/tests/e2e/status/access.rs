@@ -7,16 +7,17 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::audit::AuditLog;
-use bed::testing::cluster::Pod;
-use bed::testing::user::{READER, with_permissions};
+use bed::testing::audit::AuditLogCursor;
+use bed::testing::cluster::PodInfo;
+use bed::testing::user::{READ_PERMISSIONS, create_user};
 use mysql::prelude::Queryable;
 
 use crate::stage::{Expected, Stage, compare};
 
-/// Every permission but exec: `status` shows the data of the API server, and names the missing permission.
+/// Every permission but exec: `status` shows the data of the API server, and names the missing
+/// permission.
 pub fn no_right_to_exec(stage: &Stage) -> Result<()> {
-    let kubeconfig = with_permissions(&stage.cluster, "reader", &READER, &stage.folder)?;
+    let kubeconfig = create_user(&stage.cluster, "reader", &READ_PERMISSIONS, &stage.folder)?;
     let reader = stage.plugin.with_kubeconfig(&kubeconfig);
     let seen = reader.status(&stage.cluster, &[])?;
     compare(
@@ -103,7 +104,7 @@ pub fn nothing_there(stage: &Stage) -> Result<()> {
 
 /// No password in any argument list, in the audit log of the API server, or in what is printed.
 pub fn secrets_stay_secret(stage: &Stage) -> Result<()> {
-    let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
+    let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let pods = stage.cluster.pods()?;
     let done = AtomicBool::new(false);
     let (printed, lines) = thread::scope(|scope| {
@@ -118,7 +119,7 @@ pub fn secrets_stay_secret(stage: &Stage) -> Result<()> {
         lines.iter().any(|line| line.contains("mariadb\0")),
         "no client of the plugin was ever seen: {lines:?}"
     );
-    let audited = audit.since()?;
+    let audited = audit.read_new_lines()?;
     ensure!(
         audited.contains(&format!(
             "/namespaces/{}/pods/db-0/exec",
@@ -166,12 +167,12 @@ fn run_often(stage: &Stage) -> Result<String> {
 }
 
 /// Every argument list ever seen in the pods until `done`.
-pub fn command_lines(stage: &Stage, pods: &[Pod], done: &AtomicBool) -> BTreeSet<String> {
+pub fn command_lines(stage: &Stage, pods: &[PodInfo], done: &AtomicBool) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     while !done.load(Ordering::Relaxed) {
         for pid in pods
             .iter()
-            .flat_map(|pod| stage.faults.all_processes(pod).unwrap_or_default())
+            .flat_map(|pod| stage.faults.pod_pids(pod).unwrap_or_default())
         {
             if let Ok(line) = fs::read(format!("/proc/{pid}/cmdline")) {
                 lines.insert(String::from_utf8_lossy(&line).into_owned());

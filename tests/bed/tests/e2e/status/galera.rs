@@ -4,31 +4,32 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::faults::Lasting;
+use bed::testing::faults::ActiveFault;
 use bed::testing::run::wait_until;
-use bed::testing::shape::Version;
+use bed::testing::shape::MariadbSeries;
 use mysql::prelude::Queryable;
 use serde_json::json;
 
 use crate::stage::{Expected, SOON, Stage};
 
-/// The killed member restarts by itself; until then it is missing, and the cluster has no other problem.
+/// The killed member restarts by itself; until then it is missing, and the cluster has no other
+/// problem.
 pub fn member_killed(stage: &Stage) -> Result<()> {
     // Killed repeatedly: the second restart is delayed by ten seconds, which is enough for a check.
     wait_until("the container waits for its next start", SOON, || {
         let now = stage.cluster.pod(2)?;
-        if now.container == "running" {
+        if now.container_state == "running" {
             stage.faults.kill_server(&now).ok();
         }
         ensure!(
-            now.container.contains("CrashLoopBackOff"),
+            now.container_state.contains("CrashLoopBackOff"),
             "it is {}",
-            now.container
+            now.container_state
         );
         Ok(())
     })?;
     stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     let seen = stage.status(&Expected {
         exit: 3,
@@ -41,8 +42,9 @@ pub fn member_killed(stage: &Stage) -> Result<()> {
 
 /// The SST is stopped at the donor while `status` runs.
 pub fn member_in_sst(stage: &Stage) -> Result<()> {
-    // Without its state file a member requests an SST. An earlier SST may have left a process id that another process has in the next
-    // container: the server would wait for that one, and crash (10.11, seen).
+    // Without its state file a member requests an SST. An earlier SST may have left a process id
+    // that another process has in the next container: the server would wait for that one, and crash
+    // (10.11, seen).
     let datadir = stage.cluster.shape.layout().datadir;
     stage.cluster.exec(
         2,
@@ -68,13 +70,13 @@ pub fn member_in_sst(stage: &Stage) -> Result<()> {
 }
 
 /// Stops an SST to the third member, and waits until its donor reports it.
-fn hold_copy(stage: &Stage) -> Result<Lasting> {
+fn hold_copy(stage: &Stage) -> Result<ActiveFault> {
     let copy = stage.hold_copy()?;
     wait_until("a member is donor", SOON, || {
         let donors = [0, 1].map(|ordinal| {
             stage
                 .wsrep(ordinal)
-                .is_ok_and(|wsrep| wsrep.state.starts_with("Donor"))
+                .is_ok_and(|wsrep| wsrep.local_state.starts_with("Donor"))
         });
         ensure!(donors.contains(&true), "none");
         Ok(())
@@ -82,7 +84,8 @@ fn hold_copy(stage: &Stage) -> Result<Lasting> {
     Ok(copy)
 }
 
-/// Both halves of a network partition between pods; probes, exec and the API server work on both sides.
+/// Both halves of a network partition between pods; probes, exec and the API server work on both
+/// sides.
 pub fn network_partition(stage: &Stage) -> Result<()> {
     let pods = stage.cluster.pods()?;
     let [a, b, c] = pods.as_slice() else {
@@ -90,10 +93,10 @@ pub fn network_partition(stage: &Stage) -> Result<()> {
     };
     let cut = stage.faults.partition(&[a, b], &[c])?;
     stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     stage.wait_wsrep("the minority stops", &[2], |wsrep| {
-        wsrep.status == "non-Primary" && !wsrep.ready
+        wsrep.cluster_status == "non-Primary" && !wsrep.is_ready
     })?;
     let seen = stage.status(&Expected {
         exit: 3,
@@ -101,11 +104,12 @@ pub fn network_partition(stage: &Stage) -> Result<()> {
         without: &["MDB201", "MDB203", "MDB212"],
         says: &["db-2", "non-Primary"],
     })?;
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     stage.saw("a network partition between pods, 2 and 1", &seen)
 }
 
-/// `pc.bootstrap` on the smaller side of a network partition, while the larger one runs: two primary components with one UUID.
+/// `pc.bootstrap` on the smaller side of a network partition, while the larger one runs: two
+/// primary components with one UUID.
 pub fn split_brain(stage: &Stage) -> Result<()> {
     let pods = stage.cluster.pods()?;
     let [a, b, c] = pods.as_slice() else {
@@ -113,14 +117,14 @@ pub fn split_brain(stage: &Stage) -> Result<()> {
     };
     let cut = stage.faults.partition(&[a], &[b, c])?;
     stage.wait_wsrep("the minority stops", &[0], |wsrep| {
-        wsrep.status == "non-Primary"
+        wsrep.cluster_status == "non-Primary"
     })?;
     pc_bootstrap(stage, 0)?;
     stage.wait_wsrep("the minority is Primary too", &[0], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 1 && wsrep.ready
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 1 && wsrep.is_ready
     })?;
     stage.wait_wsrep("the majority stays Primary", &[1, 2], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     let uuids = [stage.wsrep(0)?.state_uuid, stage.wsrep(1)?.state_uuid];
     ensure!(
@@ -135,7 +139,7 @@ pub fn split_brain(stage: &Stage) -> Result<()> {
     };
     stage.status(&expected)?;
     // The two components do not merge when the network is healed.
-    cut.into_iter().try_for_each(Lasting::heal)?;
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
     thread::sleep(Duration::from_secs(8));
     let seen = stage
         .status(&expected)
@@ -150,13 +154,14 @@ pub fn split_brain(stage: &Stage) -> Result<()> {
 pub fn pc_bootstrap(stage: &Stage, ordinal: u32) -> Result<()> {
     // 11.8 has a variable for each option, and `wsrep_provider_options` is read-only there.
     let sql = match stage.cluster.shape.version {
-        Version::V10_11 => "SET GLOBAL wsrep_provider_options='pc.bootstrap=YES'",
-        Version::V11_8 => "SET GLOBAL wsrep_provider_pc_bootstrap=ON",
+        MariadbSeries::V10_11 => "SET GLOBAL wsrep_provider_options='pc.bootstrap=YES'",
+        MariadbSeries::V11_8 => "SET GLOBAL wsrep_provider_pc_bootstrap=ON",
     };
     stage.cluster.sql(ordinal, sql).map(drop)
 }
 
-/// A member with a row of its own is voted out; its server keeps running, and the probes of this set succeed.
+/// A member with a row of its own is voted out; its server keeps running, and the probes of this
+/// set succeed.
 pub fn zombie(stage: &Stage) -> Result<()> {
     let mut other = stage.cluster.connect_writer(&stage.cluster.pod(0)?)?;
     other.query_drop("CREATE OR REPLACE TABLE trial.voted (id INT PRIMARY KEY)")?;
@@ -166,12 +171,12 @@ pub fn zombie(stage: &Stage) -> Result<()> {
     )?;
     other.query_drop("INSERT INTO trial.voted VALUES (1)")?;
     stage.wait_wsrep("the member is out", &[2], |wsrep| {
-        wsrep.status == "Disconnected"
+        wsrep.cluster_status == "Disconnected"
     })?;
     stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
-    ensure!(stage.cluster.pod(2)?.ready, "the probes have failed");
+    ensure!(stage.cluster.pod(2)?.is_ready, "the probes have failed");
     let seen = stage.status(&Expected {
         exit: 3,
         codes: &["MDB118"],
@@ -193,13 +198,13 @@ pub fn claim_deleted(stage: &Stage) -> Result<()> {
         .cluster
         .kubectl(&["delete", "pvc", "data-db-2", "--wait=false"])?;
     wait_until("the claim is marked", SOON, || {
-        let claim = stage.cluster.get("pvc/data-db-2")?;
+        let claim = stage.cluster.get_object("pvc/data-db-2")?;
         claim["metadata"]["deletionTimestamp"]
             .as_str()
             .map(drop)
             .context("no deletion timestamp")
     })?;
-    stage.cluster.look()?;
+    stage.cluster.check_health()?;
     let seen = stage.status(&Expected {
         exit: 3,
         codes: &["MDB411"],
@@ -220,7 +225,8 @@ pub fn scaling_in_deletes(stage: &Stage) -> Result<()> {
             .map(drop)
     };
     policy("Delete")?;
-    let set = stage.cluster.get("sts/db")?["spec"]["persistentVolumeClaimRetentionPolicy"].clone();
+    let set =
+        stage.cluster.get_object("sts/db")?["spec"]["persistentVolumeClaimRetentionPolicy"].clone();
     ensure!(
         set == json!({"whenDeleted": "Retain", "whenScaled": "Delete"}),
         "{set}"
@@ -234,8 +240,8 @@ pub fn scaling_in_deletes(stage: &Stage) -> Result<()> {
     policy("Retain")
 }
 
-/// On a slow network an SST takes longer than the startup probe of the joiner allows: `status` reports it before the kubelet kills the
-/// joiner, and after.
+/// On a slow network an SST takes longer than the startup probe of the joiner allows: `status`
+/// reports it before the kubelet kills the joiner, and after.
 pub fn joiner_that_its_probe_kills(stage: &Stage) -> Result<()> {
     let probe = json!([
         {"op": "replace", "path": "/spec/updateStrategy", "value": {"type": "OnDelete"}},
@@ -252,7 +258,9 @@ pub fn joiner_that_its_probe_kills(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .exec(2, "rm /var/lib/mysql/grastate.dat", "")?;
-    let slow = stage.faults.slow(stage.cluster.pod(2)?.node()?, "4mbit")?;
+    let slow = stage
+        .faults
+        .throttle_link(stage.cluster.pod(2)?.node()?, "4mbit")?;
     stage
         .faults
         .delete_pods(&stage.cluster.namespace, &["db-2"])?;

@@ -1,14 +1,15 @@
-//! Hand-written sets with unusual settings: each setting is verified first, and then the plugin has to find and query the server.
+//! Hand-written sets with unusual settings: each setting is verified first, and then the plugin has
+//! to find and query the server.
 
 use anyhow::{Context, Result, bail, ensure};
-use bed::testing::shape::{Habit, Source};
+use bed::testing::shape::{Habit, ManifestSource};
 
 use super::healthy;
 use crate::stage::{Expected, Stage, compare};
 
 /// Verifies the setting, and then that `status` gives the usual verdict.
 pub fn habit(stage: &Stage) -> Result<()> {
-    let Source::Habit(habit) = stage.cluster.shape.source else {
+    let ManifestSource::Habit(habit) = stage.cluster.shape.source else {
         bail!("this shape has no habit")
     };
     prove(stage, habit)?;
@@ -22,18 +23,18 @@ pub fn habit(stage: &Stage) -> Result<()> {
 fn prove(stage: &Stage, habit: Habit) -> Result<()> {
     let cluster = &stage.cluster;
     let layout = cluster.shape.layout();
-    let sql = |sql: &str| cluster.sql(layout.first, sql);
+    let sql = |sql: &str| cluster.sql(layout.first_ordinal, sql);
     let shell = |script: &str| {
         Ok::<_, anyhow::Error>(
             cluster
-                .exec(layout.first, script, "")?
+                .exec(layout.first_ordinal, script, "")?
                 .stdout
                 .trim()
                 .to_owned(),
         )
     };
     let (is, wanted) = match habit {
-        Habit::Container | Habit::Sidecar => {
+        Habit::CustomContainerName | Habit::Sidecar => {
             let names = cluster.kubectl(&[
                 "get",
                 "pod",
@@ -50,7 +51,7 @@ fn prove(stage: &Stage, habit: Habit) -> Result<()> {
                 },
             )
         }
-        Habit::Port => (sql("SELECT @@port")?, "3307"),
+        Habit::CustomPort => (sql("SELECT @@port")?, "3307"),
         Habit::DatadirArgument => (
             format!(
                 "{}{}",
@@ -60,11 +61,11 @@ fn prove(stage: &Stage, habit: Habit) -> Result<()> {
             "/srv/mariadb/mysql/",
         ),
         Habit::DatadirConfig => (sql("SELECT @@datadir")?, "/srv/mariadb/mysql/"),
-        Habit::Ordinals => {
+        Habit::OffsetOrdinals => {
             let pods: Vec<_> = cluster.pods()?.into_iter().map(|pod| pod.name).collect();
             (pods.join(" "), "db-3 db-4 db-5")
         }
-        Habit::Wrapper => (shell("cat /proc/1/comm")?, "bash"),
+        Habit::ShellWrapper => (shell("cat /proc/1/comm")?, "bash"),
         Habit::EmptyDir => (cluster.kubectl(&["get", "pvc", "-o", "name"])?, ""),
         Habit::PasswordFile => (
             shell("echo $MARIADB_ROOT_PASSWORD$MARIADB_ROOT_PASSWORD_FILE")?,
@@ -73,7 +74,7 @@ fn prove(stage: &Stage, habit: Habit) -> Result<()> {
         Habit::NoPassword => (shell("env | grep -c ROOT_PASSWORD")?, "0"),
         Habit::TlsRequired => {
             let refused = cluster
-                .connect(&cluster.pod(layout.first)?)
+                .connect(&cluster.pod(layout.first_ordinal)?)
                 .err()
                 .context("TCP without TLS is let in")?;
             (format!("{refused:#}"), "3159")
@@ -91,7 +92,8 @@ fn prove(stage: &Stage, habit: Habit) -> Result<()> {
     Ok(())
 }
 
-/// Kubernetes shows a healthy pod, but the plugin has no password for the server unless the user names a Secret.
+/// Kubernetes shows a healthy pod, but the plugin has no password for the server unless the user
+/// names a Secret.
 fn no_password(stage: &Stage) -> Result<()> {
     let refused = stage.cluster.exec(0, "mariadb -uroot -e 'SELECT 1'", "")?;
     ensure!(

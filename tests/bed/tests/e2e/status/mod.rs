@@ -1,4 +1,5 @@
-//! `status` on every state of a cluster: each state is produced on real servers first, and verified by SQL or `kubectl`.
+//! `status` on every state of a cluster: each state is produced on real servers first, and verified
+//! by SQL or `kubectl`.
 
 pub mod access;
 pub mod galera;
@@ -13,7 +14,8 @@ use anyhow::{Result, ensure};
 
 use crate::stage::{Expected, Stage};
 
-/// A healthy cluster: exit code 0, no finding that needs attention, and a table with every pod in 80 columns.
+/// A healthy cluster: exit code 0, no finding that needs attention, and a table with every pod in
+/// 80 columns.
 pub fn healthy(stage: &Stage) -> Result<()> {
     let seen = stage.status(&Expected::default())?;
     let worrying: Vec<_> = seen
@@ -23,17 +25,17 @@ pub fn healthy(stage: &Stage) -> Result<()> {
     ensure!(
         worrying.is_empty(),
         "a healthy cluster has findings: {worrying:?}\n{}",
-        seen.told()
+        seen.transcript()
     );
-    for pod in stage.cluster.shape.pods() {
+    for pod in stage.cluster.shape.pod_names() {
         ensure!(
-            seen.table.stdout.contains(&pod),
+            seen.table_run.stdout.contains(&pod),
             "the table has no row for {pod}:\n{}",
-            seen.table.stdout
+            seen.table_run.stdout
         );
     }
     let too_wide = seen
-        .table
+        .table_run
         .stdout
         .lines()
         .find(|line| line.chars().count() > 80);

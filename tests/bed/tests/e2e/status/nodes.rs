@@ -12,11 +12,14 @@ const DEAD_POD: Duration = Duration::from_millis(3_000 + 200);
 
 /// `status` runs while Kubernetes still shows the node as Ready: only the exec hangs.
 pub fn dead_node(stage: &Stage) -> Result<()> {
-    let healthy = stage.status_in_time(&Expected::default())?.table.took;
+    let healthy = stage
+        .status_in_time(&Expected::default())?
+        .table_run
+        .duration;
     let node = stage.cluster.pod(2)?.node()?.to_owned();
     let off = stage.faults.power_off(&node)?;
     stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     one_member_is_silent(stage, healthy)?;
     wait_until("Kubernetes knows", Duration::from_secs(60), || {
@@ -42,18 +45,21 @@ pub fn dead_node(stage: &Stage) -> Result<()> {
 
 /// The node of one member loses its network: the API server cannot reach it.
 pub fn network_partition(stage: &Stage) -> Result<()> {
-    let healthy = stage.status_in_time(&Expected::default())?.table.took;
+    let healthy = stage
+        .status_in_time(&Expected::default())?
+        .table_run
+        .duration;
     let node = stage.cluster.pod(1)?.node()?.to_owned();
     let cut = stage.faults.unplug(&node)?;
     stage.wait_wsrep("the majority goes on", &[0, 2], |wsrep| {
-        wsrep.status == "Primary" && wsrep.size == 2
+        wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     one_member_is_silent(stage, healthy)?;
     cut.heal()
 }
 
-/// The member that does not respond costs its timeout and no more, and the others are shown. A busy machine gets a second try; a third
-/// one would come after Kubernetes has noticed.
+/// The member that does not respond costs its timeout and no more, and the others are shown. A busy
+/// machine gets a second try; a third one would come after Kubernetes has noticed.
 fn one_member_is_silent(stage: &Stage, healthy: Duration) -> Result<()> {
     let look = || {
         let seen = stage.status_in_time(&Expected {
@@ -62,7 +68,7 @@ fn one_member_is_silent(stage: &Stage, healthy: Duration) -> Result<()> {
             without: &["MDB201", "MDB203"],
             says: &["db-0", "db-1", "db-2", "Synced"],
         })?;
-        let took = seen.table.took;
+        let took = seen.table_run.duration;
         ensure!(
             took < DEAD_POD + healthy,
             "{took:?}, and {healthy:?} with all pods alive"
@@ -79,14 +85,14 @@ pub fn api_server_down(stage: &Stage) -> Result<()> {
         ..Expected::default()
     })?;
     ensure!(
-        seen.table.stderr.contains("10.77.0.1:6443"),
+        seen.table_run.stderr.contains("10.77.0.1:6443"),
         "it does not name the API server: {}",
-        seen.told()
+        seen.transcript()
     );
     ensure!(
-        seen.table.took < Duration::from_secs(2),
+        seen.table_run.duration < Duration::from_secs(2),
         "a refused connection cost {:?}",
-        seen.table.took
+        seen.table_run.duration
     );
     down.heal()
 }

@@ -28,7 +28,7 @@ fn patch(stage: &Stage, spec: &Value) -> Result<()> {
 
 /// `status`, `reason` and `message` of a condition of an object.
 fn condition(stage: &Stage, object: &str, kind: &str) -> Result<[String; 3]> {
-    let object = stage.cluster.get(object)?;
+    let object = stage.cluster.get_object(object)?;
     let mut conditions = object["status"]["conditions"]
         .as_array()
         .into_iter()
@@ -114,7 +114,7 @@ pub fn forced_bootstrap_left(stage: &Stage) -> Result<()> {
         &json!({"galera": {"recovery": {"enabled": true, "forceClusterBootstrapInPod": "db-0"}}}),
     )?;
     stage.cluster.wait_healthy(SOON)?;
-    let force = stage.cluster.get("mariadb/db")?["spec"]["galera"]["recovery"]["forceClusterBootstrapInPod"].clone();
+    let force = stage.cluster.get_object("mariadb/db")?["spec"]["galera"]["recovery"]["forceClusterBootstrapInPod"].clone();
     ensure!(
         force == "db-0",
         "the operator has changed the field: {force}"
@@ -135,7 +135,8 @@ pub fn forced_bootstrap_left(stage: &Stage) -> Result<()> {
     )
 }
 
-/// The bootstrap file of a recovery that failed at its end; it stays on the operator's volume for configuration.
+/// The bootstrap file of a recovery that failed at its end; it stays on the operator's volume for
+/// configuration.
 pub fn bootstrap_file_left(stage: &Stage) -> Result<()> {
     let file = "/etc/mysql/mariadb.conf.d/1-bootstrap.cnf";
     let written = stage.cluster.exec(
@@ -149,7 +150,7 @@ pub fn bootstrap_file_left(stage: &Stage) -> Result<()> {
         written.stdout.contains("--wsrep_new_cluster=ON"),
         "a start would not read it: {written:?}"
     );
-    stage.cluster.look()?;
+    stage.cluster.check_health()?;
     let seen = stage.status(&Expected {
         exit: 3,
         codes: &["MDB243"],
@@ -201,7 +202,7 @@ pub fn failed_backup_shown_complete(stage: &Stage) -> Result<()> {
 
 /// A rollout that is paused by a partition: Ready is False, and no backup starts any more.
 pub fn rollout_paused(stage: &Stage) -> Result<()> {
-    let spec = stage.cluster.get("mariadb/db")?["spec"].clone();
+    let spec = stage.cluster.get_object("mariadb/db")?["spec"].clone();
     let config = spec["myCnf"].as_str().context("the object has no myCnf")?;
     patch(
         stage,
@@ -214,12 +215,10 @@ pub fn rollout_paused(stage: &Stage) -> Result<()> {
         let limit = |ordinal| stage.cluster.sql(ordinal, "SELECT @@max_connections");
         let limits = [limit(0)?, limit(1)?, limit(2)?];
         ensure!(limits == ["60", "60", "61"], "{limits:?}");
-        let (pods, updated) = (
-            stage.cluster.pods()?,
-            condition(stage, "mariadb/db", "Updated")?,
-        );
+        let pods = stage.cluster.pods()?;
+        let updated = condition(stage, "mariadb/db", "Updated")?;
         ensure!(
-            pods.iter().all(|pod| pod.ready) && updated[0] == "False",
+            pods.iter().all(|pod| pod.is_ready) && updated[0] == "False",
             "{pods:?} {updated:?}"
         );
         Ok(())
@@ -285,16 +284,17 @@ pub fn three_opinions_of_the_primary(stage: &Stage) -> Result<()> {
     })?;
     resume(stage)?;
     wait_until("the operator puts it right", SOON, || {
-        let label = stage.cluster.get("pod/db-1")?["metadata"]["labels"]["k8s.mariadb.com/role"].clone();
-        let service = stage.cluster.get("service/db-primary")?["spec"]["selector"]["statefulset.kubernetes.io/pod-name"].clone();
+        let label = stage.cluster.get_object("pod/db-1")?["metadata"]["labels"]["k8s.mariadb.com/role"].clone();
+        let service = stage.cluster.get_object("service/db-primary")?["spec"]["selector"]["statefulset.kubernetes.io/pod-name"].clone();
         ensure!(label == "replica" && service == "db-0", "label {label}, Service {service}");
         Ok(())
     })
     .map(drop)
 }
 
-/// A replica replicates from another replica, which does not log the transactions that it applies: both threads run, the lag is 0, the
-/// operator and Kubernetes report no problem, and no new row ever arrives.
+/// A replica replicates from another replica, which does not log the transactions that it applies:
+/// both threads run, the lag is 0, the operator and Kubernetes report no problem, and no new row
+/// ever arrives.
 pub fn replica_of_a_replica(stage: &Stage) -> Result<()> {
     let source = format!(
         "db-2.db-internal.{}.svc.cluster.local",
@@ -323,7 +323,7 @@ pub fn replica_of_a_replica(stage: &Stage) -> Result<()> {
     })?;
     let missing = stage.cluster.sql(1, "SELECT COUNT(*) FROM trial.unheard");
     ensure!(missing.is_err(), "the replica has the table");
-    ensure!(stage.cluster.pod(1)?.ready, "the probes have failed");
+    ensure!(stage.cluster.pod(1)?.is_ready, "the probes have failed");
     stage.status(&Expected {
         exit: 3,
         codes: &["MDB335"],
@@ -333,8 +333,8 @@ pub fn replica_of_a_replica(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// All servers die at once and have lost their saved view. The operator detects this, reads positions and bootstraps; meanwhile `status`
-/// shows the outage and the running recovery.
+/// All servers die at once and have lost their saved view. The operator detects this, reads
+/// positions and bootstraps; meanwhile `status` shows the outage and the running recovery.
 pub fn recovers_by_itself(stage: &Stage) -> Result<()> {
     for ordinal in 0..3 {
         stage
@@ -354,7 +354,7 @@ pub fn recovers_by_itself(stage: &Stage) -> Result<()> {
         says: &["db"],
     })?;
     stage.cluster.wait_healthy(RECOVERY)?;
-    let recovery = stage.cluster.get("mariadb/db")?["status"]["galeraRecovery"].clone();
+    let recovery = stage.cluster.get_object("mariadb/db")?["status"]["galeraRecovery"].clone();
     ensure!(
         recovery.is_object(),
         "the operator has not recovered it: {recovery}"

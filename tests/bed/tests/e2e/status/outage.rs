@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bed::testing::run::wait_until;
-use bed::testing::shape::Source;
+use bed::testing::shape::ManifestSource;
 
 use crate::stage::{Expected, SOON, Stage};
 
-/// All members die at once, and one of them has no pod any more. The others wait for it, and since none of them is Ready, Kubernetes
-/// never creates that pod in an ordered set: the outage does not end by itself.
+/// All members die at once, and one of them has no pod any more. The others wait for it, and since
+/// none of them is Ready, Kubernetes never creates that pod in an ordered set: the outage does not
+/// end by itself.
 pub fn limbo(stage: &Stage) -> Result<()> {
     // A finalizer keeps the pod until the controller knows that the other two are not Ready.
     let hold = |finalizers: &str| {
@@ -20,9 +21,12 @@ pub fn limbo(stage: &Stage) -> Result<()> {
             .kubectl(&["patch", "pod", "db-2", "--type=merge", "--patch", &patch])
     };
     hold(r#"["bed.local/hold"]"#)?;
-    // A frozen server does not receive the signal to stop, so it does not leave the cluster cleanly, and the others notice only after 5
-    // s. The kubelet restarts no container of a pod that is being deleted.
-    let frozen = stage.faults.pause(&stage.cluster.pod(2)?, "mariadbd")?;
+    // A frozen server does not receive the signal to stop, so it does not leave the cluster
+    // cleanly, and the others notice only after 5 s. The kubelet restarts no container of a pod
+    // that is being deleted.
+    let frozen = stage
+        .faults
+        .pause_process(&stage.cluster.pod(2)?, "mariadbd")?;
     stage
         .cluster
         .kubectl(&["delete", "pod", "db-2", "--wait=false"])?;
@@ -35,7 +39,7 @@ pub fn limbo(stage: &Stage) -> Result<()> {
                 .cluster
                 .pods()?
                 .iter()
-                .all(|pod| pod.name == "db-2" || !pod.ready),
+                .all(|pod| pod.name == "db-2" || !pod.is_ready),
             "they are"
         );
         Ok(())
@@ -81,7 +85,8 @@ pub fn limbo(stage: &Stage) -> Result<()> {
     )
 }
 
-/// All members die at once and have lost their saved view: without a primary component, each start fails.
+/// All members die at once and have lost their saved view: without a primary component, each start
+/// fails.
 pub fn crash_loop(stage: &Stage) -> Result<()> {
     let view = format!("rm {}/gvwstate.dat", stage.cluster.shape.layout().datadir);
     for ordinal in 0..3 {
@@ -95,14 +100,15 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
         let pods = stage.cluster.pods()?;
         ensure!(
             pods.iter()
-                .any(|pod| pod.container.contains("CrashLoopBackOff")),
+                .any(|pod| pod.container_state.contains("CrashLoopBackOff")),
             "{pods:?}"
         );
         Ok(())
     })?;
-    // From now on containers wait and start in turns. The plugin can run nothing in those that wait, so it knows that they are Galera
-    // members only if the pod template shows it, as the chart's does.
-    let all_down = if stage.cluster.shape.source == Source::Bitnami {
+    // From now on containers wait and start in turns. The plugin can run nothing in those that
+    // wait, so it knows that they are Galera members only if the pod template shows it, as the
+    // chart's does.
+    let all_down = if stage.cluster.shape.source == ManifestSource::Bitnami {
         "MDB202"
     } else {
         "MDB138"
@@ -120,7 +126,7 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
     }
     let pods = stage.cluster.pods()?;
     ensure!(
-        pods.iter().all(|pod| !pod.ready && pod.restarts > 0),
+        pods.iter().all(|pod| !pod.is_ready && pod.restarts > 0),
         "they came back: {pods:?}"
     );
     let seen = stage
@@ -132,8 +138,8 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
     )
 }
 
-/// All members die at once and restart with the plain start of the official image: they form one cluster again, without a comparison of
-/// their positions.
+/// All members die at once and restart with the plain start of the official image: they form one
+/// cluster again, without a comparison of their positions.
 pub fn zero_uuid(stage: &Stage) -> Result<()> {
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     let zero = "00000000-0000-0000-0000-000000000000";
@@ -141,14 +147,17 @@ pub fn zero_uuid(stage: &Stage) -> Result<()> {
         "the members are Primary and Synced again",
         &[0, 1, 2],
         |wsrep| {
-            wsrep.status == "Primary"
-                && wsrep.state == "Synced"
-                && wsrep.ready
+            wsrep.cluster_status == "Primary"
+                && wsrep.local_state == "Synced"
+                && wsrep.is_ready
                 && wsrep.state_uuid == zero
         },
     )?;
     wait_until("Kubernetes shows green", SOON, || {
-        ensure!(stage.cluster.pods()?.iter().all(|pod| pod.ready), "not yet");
+        ensure!(
+            stage.cluster.pods()?.iter().all(|pod| pod.is_ready),
+            "not yet"
+        );
         Ok(())
     })?;
     let seen = stage.status(&Expected {

@@ -69,7 +69,8 @@ pub fn replica_stopped_by_an_error(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// A write on the replica itself, with a GTID that the primary does not have; replication continues until the next event.
+/// A write on the replica itself, with a GTID that the primary does not have; replication continues
+/// until the next event.
 pub fn errant_replica(stage: &Stage) -> Result<()> {
     stage.cluster.sql(
         0,
@@ -117,5 +118,5 @@ pub fn read_only_primary(stage: &Stage) -> Result<()> {
         without: &["MDB303"],
         says: &["db-0"],
     })?;
-    stage.cluster.open(0)
+    stage.cluster.make_writable(0)
 }

@@ -5,10 +5,10 @@ use anyhow::{Result, ensure};
 use crate::stage::{Expected, Stage};
 
 pub fn volume_full(stage: &Stage) -> Result<()> {
-    let volume = stage.cluster.volume(0)?;
+    let volume = stage.cluster.volume_path(0)?;
     let full = stage
         .faults
-        .fill(stage.cluster.pod(0)?.node()?, &volume, 0.96)?;
+        .fill_volume(stage.cluster.pod(0)?.node()?, &volume, 0.96)?;
     let used = stage
         .cluster
         .exec(0, "df --output=pcent /var/lib/mysql | tail -1", "")?

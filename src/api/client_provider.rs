@@ -1,0 +1,148 @@
+//! The HTTP client of a connection, which is rebuilt when its client certificate changes.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kube::Client;
+use kube::client::ClientBuilder;
+use kube::config::Config;
+use tokio::sync::Mutex;
+use tower::buffer::BufferLayer;
+use tower::filter::AsyncFilterLayer;
+
+use crate::failure::{Failure, FailureKind};
+
+use super::credential::{CredentialGeneration, PluginCredential, PluginError};
+use super::log::LogLayer;
+
+/// Provides the HTTP client for the current credential. Clones share the same client.
+#[derive(Clone)]
+pub(super) struct ClientProvider(Arc<ClientProviderState>);
+
+struct ClientProviderState {
+    config: Config,
+    log: LogLayer,
+    credential: Option<PluginCredential>,
+    /// A client certificate belongs to the connection, so another certificate requires another
+    /// client.
+    current: Mutex<ActiveClient>,
+}
+
+/// The HTTP client of a request, and the generation of the credential that it uses.
+#[derive(Clone)]
+pub(super) struct ActiveClient {
+    pub client: Client,
+    generation: CredentialGeneration,
+}
+
+impl ClientProvider {
+    /// Builds the first client, without sending a request. Fails if the credentials of the context
+    /// cannot be used.
+    pub async fn new(
+        config: Config,
+        credential: Option<PluginCredential>,
+        log: LogLayer,
+    ) -> Result<Self, Failure> {
+        let generation = match &credential {
+            Some(credential) => credential.generation().await,
+            None => CredentialGeneration::default(),
+        };
+        let client = build_client(&config, credential.as_ref(), &log).await?;
+        let current = Mutex::new(ActiveClient { client, generation });
+
+        Ok(Self(Arc::new(ClientProviderState {
+            config,
+            log,
+            credential,
+            current,
+        })))
+    }
+
+    /// Returns the client to use, after renewing a credential that is about to expire. If the
+    /// renewal fails, the old one is used, and the response of the API server shows why.
+    pub async fn active_client(&self) -> ActiveClient {
+        let ClientProviderState {
+            config,
+            log,
+            credential,
+            current,
+        } = &*self.0;
+        let Some(credential) = credential else {
+            return current.lock().await.clone();
+        };
+
+        let generation = credential.renew_if_expiring().await;
+        let mut current = current.lock().await;
+        if current.generation != generation {
+            if credential.client_certificate().await.is_some()
+                && let Ok(client) = build_client(config, Some(credential), log).await
+            {
+                current.client = client;
+            }
+            current.generation = generation;
+        }
+        current.clone()
+    }
+
+    /// Replaces a credential that the API server has rejected (401). Returns `false` if there is no
+    /// credential plugin to ask.
+    pub async fn replace_credential(&self, rejected: &ActiveClient) -> Result<bool, PluginError> {
+        let Some(credential) = &self.0.credential else {
+            return Ok(false);
+        };
+        credential
+            .replace_rejected(rejected.generation)
+            .await
+            .map(|()| true)
+    }
+}
+
+/// Builds an HTTP client in a separate thread, because old `auth-provider` entries may run a
+/// blocking command.
+async fn build_client(
+    config: &Config,
+    credential: Option<&PluginCredential>,
+    log: &LogLayer,
+) -> Result<Client, Failure> {
+    let mut config = config.clone();
+    let credential = credential.cloned();
+    let log = log.clone();
+    if let Some(credential) = &credential
+        && let Some((certificate, key)) = credential.client_certificate().await
+    {
+        config.auth_info.client_certificate_data = Some(STANDARD.encode(certificate));
+        config.auth_info.client_key_data = Some(STANDARD.encode(key).into());
+    }
+
+    let built = tokio::task::spawn_blocking(move || -> kube::Result<Client> {
+        let builder = ClientBuilder::try_from(config)?.with_layer(&log);
+        Ok(match credential {
+            // The layer requires a service that can be cloned, which the one of kube cannot.
+            Some(credential) => builder
+                .with_layer(&BufferLayer::new(64))
+                .with_layer(&AsyncFilterLayer::new(credential))
+                .build(),
+            None => builder.build(),
+        })
+    });
+    let built = built.await.map_err(|problem| {
+        Failure::new(
+            FailureKind::Other,
+            format!("the client could not be built: {problem}"),
+        )
+    })?;
+
+    built.map_err(|problem| {
+        let kind = if matches!(problem, kube::Error::Auth(_)) {
+            FailureKind::Unauthorized
+        } else {
+            FailureKind::Usage
+        };
+        Failure::new(
+            kind,
+            format!("the credentials of this context are not usable: {problem}"),
+        )
+        .hint("see `kubectl config view --minify`")
+    })
+}

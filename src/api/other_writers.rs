@@ -1,0 +1,168 @@
+//! Other clients that write a StatefulSet: owners, GitOps tools, charts, autoscalers.
+
+use kube::core::params::ListParams;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::failure::FailureKind;
+use crate::model::fact::Fact;
+use crate::model::gitops::GitOps;
+use crate::model::operator::OperatorApiGroup;
+use crate::model::other_controllers::{Autoscaler, OtherControllers};
+
+use super::writes::{ResourceKind, read_object};
+use super::{Api, ApiRequest, objects};
+
+const HPA_RESOURCE: (&str, &str) = ("/apis/autoscaling/v2", "horizontalpodautoscalers");
+const VPA_RESOURCE: (&str, &str) = ("/apis/autoscaling.k8s.io/v1", "verticalpodautoscalers");
+
+#[derive(Deserialize)]
+struct RawAutoscaler {
+    metadata: AutoscalerMetadata,
+    spec: AutoscalerSpec,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AutoscalerMetadata {
+    name: String,
+    #[serde(default)]
+    owner_references: Vec<AutoscalerObjectRef>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AutoscalerSpec {
+    /// The target of a HorizontalPodAutoscaler.
+    scale_target_ref: Option<AutoscalerObjectRef>,
+    /// The target of a VerticalPodAutoscaler.
+    target_ref: Option<AutoscalerObjectRef>,
+    update_policy: Option<UpdatePolicy>,
+}
+
+#[derive(Deserialize)]
+struct AutoscalerObjectRef {
+    kind: String,
+    name: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct UpdatePolicy {
+    update_mode: Option<String>,
+}
+
+/// Finds the other clients that write a StatefulSet, from its labels and annotations and from the
+/// autoscalers of its namespace.
+pub async fn read_other_writers(api: &Api, namespace: &str, set: &Value) -> OtherControllers {
+    let metadata = &set["metadata"];
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let helm_release = text(&metadata["annotations"]["meta.helm.sh/release-name"]);
+    let name = metadata["name"].as_str().unwrap_or_default();
+
+    let horizontal = list_autoscalers(api, namespace, HPA_RESOURCE, |scaler| {
+        scaler.into_horizontal(name)
+    });
+    let vertical = list_autoscalers(api, namespace, VPA_RESOURCE, |scaler| {
+        scaler.into_vertical(name)
+    });
+    let (horizontal_autoscalers, vertical_autoscalers, owner) = futures::future::join3(
+        horizontal,
+        vertical,
+        read_owning_mariadb(api, namespace, metadata),
+    )
+    .await;
+
+    let gitops = detect_gitops(metadata).or_else(|| detect_gitops(&owner?["metadata"]));
+    OtherControllers {
+        gitops,
+        is_gitops_paused: false,
+        helm_release,
+        horizontal_autoscalers,
+        vertical_autoscalers,
+    }
+}
+
+/// Reads the MariaDB object of mariadb-operator that owns the StatefulSet. A client that writes
+/// that object also changes the StatefulSet.
+async fn read_owning_mariadb(api: &Api, namespace: &str, metadata: &Value) -> Option<Value> {
+    let owners = metadata["ownerReferences"].as_array()?;
+    let owner = owners
+        .iter()
+        .find(|owner| owner["kind"] == "MariaDB" && owner["controller"] == true)?;
+    let group = OperatorApiGroup::from_api_version(owner["apiVersion"].as_str()?)?;
+    read_object(
+        api,
+        ResourceKind::MariaDbs(group),
+        namespace,
+        owner["name"].as_str()?,
+    )
+    .await
+    .ok()
+}
+
+fn detect_gitops(metadata: &Value) -> Option<GitOps> {
+    GitOps::from_metadata(
+        |name| metadata["labels"][name].as_str(),
+        metadata["annotations"]["argocd.argoproj.io/tracking-id"].as_str(),
+    )
+}
+
+async fn list_autoscalers(
+    api: &Api,
+    namespace: &str,
+    kind: (&'static str, &'static str),
+    convert: impl Fn(RawAutoscaler) -> Option<Autoscaler>,
+) -> Fact<Vec<Autoscaler>> {
+    let api_request = ApiRequest {
+        verb: "list",
+        group: kind.0,
+        resource: kind.1,
+        namespace: Some(namespace),
+        name: None,
+    };
+    match objects::list_objects::<RawAutoscaler>(api, &api_request, ListParams::default()).await {
+        Ok(scalers) => Fact::Known(scalers.into_iter().filter_map(convert).collect()),
+        // This kind of autoscaler is not installed.
+        Err(api_error) if api_error.kind == FailureKind::NotFound => Fact::Known(Vec::new()),
+        Err(api_error) => Fact::Unknown(api_error.into()),
+    }
+}
+
+impl AutoscalerObjectRef {
+    fn refers_to(&self, set: &str) -> bool {
+        matches!(self.kind.as_str(), "StatefulSet" | "MariaDB") && self.name == set
+    }
+}
+
+impl RawAutoscaler {
+    fn into_horizontal(self, set: &str) -> Option<Autoscaler> {
+        self.spec
+            .scale_target_ref
+            .filter(|target| target.refers_to(set))?;
+        let keda = self
+            .metadata
+            .owner_references
+            .into_iter()
+            .find(|owner| owner.kind == "ScaledObject");
+        Some(
+            keda.map_or(Autoscaler::Horizontal(self.metadata.name), |owner| {
+                Autoscaler::Keda(owner.name)
+            }),
+        )
+    }
+
+    /// Converts a VerticalPodAutoscaler that may evict the pods of `set`. One that only recommends,
+    /// or sets resources only at creation, yields `None`.
+    fn into_vertical(self, set: &str) -> Option<Autoscaler> {
+        self.spec
+            .target_ref
+            .filter(|target| target.refers_to(set))?;
+        let mode = self
+            .spec
+            .update_policy
+            .and_then(|policy| policy.update_mode);
+        let evicts = !matches!(mode.as_deref(), Some("Off" | "Initial"));
+        evicts.then_some(Autoscaler::Vertical(self.metadata.name))
+    }
+}

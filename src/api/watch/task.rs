@@ -1,0 +1,347 @@
+//! Watches one kind of objects: a list, then watches that continue where the last one ended.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::io::AsyncBufReadExt as _;
+use futures::stream::StreamExt as _;
+use kube::core::Request;
+use kube::core::params::{ListParams, WatchParams};
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::{NamespacedName, WatchSpec, WatchState, Watcher, lock_state};
+use crate::api::ApiRequest;
+use crate::api::backoff::{Backoff, random_fraction};
+use crate::api::error::ApiError;
+use crate::api::objects::{ListPage, PAGE_SIZE};
+use crate::failure::FailureKind;
+use crate::model::fact::{LostUpdates, Why};
+
+/// The minimum duration of one watch; the API server ends all of them after some minutes anyway. A
+/// random part is added, so that not all watches restart at the same moment.
+const MIN_WATCH_SECONDS: u32 = 240;
+const WATCH_JITTER_SECONDS: f64 = 50.0;
+/// How much longer than the duration of a watch its connection may be idle before it counts as
+/// broken.
+const IDLE_MARGIN: Duration = Duration::from_secs(10);
+/// The pause between lists if the user has permission to list, but not to watch.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The pause before objects are requested again after a missing permission.
+const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// One line of a watch.
+#[derive(Deserialize)]
+struct WatchLine {
+    r#type: String,
+    object: Value,
+}
+
+/// How a watch ended without an error.
+enum WatchEnd {
+    /// The server ended the watch: continue from the last version.
+    Closed,
+    /// The server no longer knows the version: list again.
+    Expired,
+}
+
+pub struct WatchTask<T> {
+    pub watcher: Watcher,
+    pub spec: WatchSpec<T>,
+    pub state: Arc<Mutex<WatchState<T>>>,
+}
+
+impl<T> WatchTask<T> {
+    pub async fn run(self) {
+        let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
+        let mut outages = self.watcher.reachability.subscribe();
+        // The version from which to watch. `None`: list first.
+        let mut version: Option<String> = None;
+
+        loop {
+            let step = async {
+                let from = match version.take() {
+                    Some(version) => version,
+                    None => self.list_objects().await?,
+                };
+                let mut last = from;
+                let end = self.watch_changes(&mut last).await;
+                version = Some(last);
+                end
+            };
+
+            // A connection from before the API server was unreachable may never receive data again.
+            let result = tokio::select! {
+                result = step => result,
+                () = wait_for_outage_to_pass(&mut outages) => { version = None; continue }
+            };
+            match result {
+                Ok(WatchEnd::Closed) => backoff.reset(),
+                Ok(WatchEnd::Expired) => version = None,
+                Err(api_error) => {
+                    if api_error.kind == FailureKind::Forbidden || api_error.code == Some(405) {
+                        version = None;
+                    }
+                    self.wait_after_error(api_error, &mut backoff).await;
+                }
+            }
+        }
+    }
+
+    /// Records an error, and waits as long as it requires before the next attempt.
+    async fn wait_after_error(&self, api_error: ApiError, backoff: &mut Backoff) {
+        let pause = match api_error.kind {
+            FailureKind::Forbidden if api_error.permission.starts_with("watch ") => POLL_INTERVAL,
+            FailureKind::Forbidden => {
+                self.set_unknown(api_error.into());
+                FORBIDDEN_RETRY_DELAY
+            }
+            _ if api_error.code.is_none()
+                && self.watcher.reachability.wait_until_reachable().await =>
+            {
+                Duration::ZERO
+            }
+            _ => {
+                if self.record_failure(&api_error) == 1 {
+                    backoff.reset();
+                }
+                backoff.next_delay()
+            }
+        };
+
+        // Otherwise everything that had to wait would continue at one moment.
+        sleep(pause + Duration::from_millis(200).mul_f64(random_fraction())).await;
+    }
+
+    /// Lists all objects. Returns their version.
+    async fn list_objects(&self) -> Result<String, ApiError> {
+        let api_request = self.api_request("list");
+        let params = ListParams {
+            label_selector: self.spec.label_selector.clone(),
+            field_selector: self.spec.field_selector.clone(),
+            ..ListParams::default()
+        };
+        let mut params = params.limit(PAGE_SIZE);
+
+        let mut objects = BTreeMap::new();
+        loop {
+            let page: ListPage<Value> = self
+                .watcher
+                .api
+                .get_list_page(&api_request, &params)
+                .await?;
+            for object in page.items.unwrap_or_default() {
+                if let Some((key, object)) = self.parse_object(object, &api_request)? {
+                    objects.insert(key, object);
+                }
+            }
+            match page.metadata.continue_token.filter(|next| !next.is_empty()) {
+                Some(next) => params.continue_token = Some(next),
+                None => {
+                    self.update_state(|state| state.objects = objects);
+                    return Ok(page.metadata.resource_version);
+                }
+            }
+        }
+    }
+
+    /// Watches the changes after `version`, and updates it with each of them.
+    async fn watch_changes(&self, version: &mut String) -> Result<WatchEnd, ApiError> {
+        let api_request = self.api_request("watch");
+        let api = &self.watcher.api;
+        let seconds = MIN_WATCH_SECONDS + (WATCH_JITTER_SECONDS * random_fraction()) as u32;
+        let params = WatchParams {
+            label_selector: self.spec.label_selector.clone(),
+            field_selector: self.spec.field_selector.clone(),
+            timeout: Some(seconds),
+            bookmarks: true,
+            ..WatchParams::default()
+        };
+        let request = Request::new(api_request.collection_path()?).watch(&params, version);
+        let request = request.map_err(|problem| {
+            ApiError::from_kube(
+                &api_request,
+                &api.server,
+                kube::Error::BuildRequest(problem),
+            )
+        })?;
+
+        let active_client = api.clients.active_client().await;
+        let opened = active_client.client.request_stream(request);
+        let opened = match api.request_timeout {
+            Some(limit) => timeout(limit, opened)
+                .await
+                .map_err(|_| ApiError::timed_out(&api_request, &api.server, limit))?,
+            None => opened.await,
+        };
+        let lines = match opened {
+            Ok(lines) => lines.lines(),
+            Err(kube::Error::Api(status)) if status.code == 410 => return Ok(WatchEnd::Expired),
+            Err(problem) => {
+                let api_error = ApiError::from_kube(&api_request, &api.server, problem);
+                // The next attempt has the new credential. It comes after a pause, in case that is
+                // rejected, too.
+                api.renew_rejected_credential(&api_request, &active_client, &api_error)
+                    .await?;
+                return Err(api_error);
+            }
+        };
+
+        self.update_state(|_| ());
+        let mut lines = std::pin::pin!(lines);
+        let idle_timeout = Duration::from_secs(seconds.into()) + IDLE_MARGIN;
+        loop {
+            let line = match timeout(idle_timeout, lines.next()).await {
+                Ok(Some(Ok(line))) => line,
+                Ok(None) => return Ok(WatchEnd::Closed),
+                Ok(Some(Err(problem))) => {
+                    return Err(ApiError::from_io_error(&api_request, &api.server, &problem));
+                }
+                Err(_) => return Err(ApiError::timed_out(&api_request, &api.server, idle_timeout)),
+            };
+            if let Some(end) = self.apply_watch_line(&line, version, &api_request)? {
+                return Ok(end);
+            }
+        }
+    }
+
+    /// Applies one line of a watch. Returns `Some` if the line ends the watch.
+    fn apply_watch_line(
+        &self,
+        line: &str,
+        version: &mut String,
+        api_request: &ApiRequest<'_>,
+    ) -> Result<Option<WatchEnd>, ApiError> {
+        let unreadable =
+            |problem| ApiError::invalid_response(api_request, &self.watcher.api.server, &problem);
+        let WatchLine { r#type, object } = serde_json::from_str(line).map_err(unreadable)?;
+        if r#type == "ERROR" {
+            let code = object["code"]
+                .as_u64()
+                .and_then(|code| u16::try_from(code).ok())
+                .unwrap_or(500);
+            let message = object["message"].as_str().unwrap_or_default();
+            return if code == 410 {
+                Ok(Some(WatchEnd::Expired))
+            } else {
+                Err(ApiError::from_status(
+                    api_request,
+                    &self.watcher.api.server,
+                    code,
+                    message,
+                ))
+            };
+        }
+
+        if let Some(newer) = object["metadata"]["resourceVersion"].as_str() {
+            newer.clone_into(version);
+        }
+        match r#type.as_str() {
+            "BOOKMARK" => {}
+            "DELETED" => {
+                let deleted_key = object_key(&object);
+                self.update_state(|state| drop(state.objects.remove(&deleted_key)));
+            }
+            _ => {
+                let changed_key = object_key(&object);
+                let object = self.parse_object(object, api_request)?;
+                self.update_state(|state| match object {
+                    Some((key, object)) => drop(state.objects.insert(key, object)),
+                    // It does not run MariaDB any more.
+                    None => drop(state.objects.remove(&changed_key)),
+                });
+            }
+        }
+        Ok(None)
+    }
+
+    fn parse_object(
+        &self,
+        object: Value,
+        api_request: &ApiRequest<'_>,
+    ) -> Result<Option<(NamespacedName, T)>, ApiError> {
+        let key = object_key(&object);
+        let parsed = (self.spec.parse)(object).map_err(|problem| {
+            ApiError::invalid_response(api_request, &self.watcher.api.server, &problem)
+        })?;
+        Ok(parsed.map(|object| (key, object)))
+    }
+
+    /// Applies `change` to the state after a successful response, and clears all errors.
+    fn update_state(&self, change: impl FnOnce(&mut WatchState<T>)) {
+        {
+            let mut state = lock_state(&self.state);
+            state.unknown_reason = None;
+            state.outage = None;
+            state.consecutive_failures = 0;
+            change(&mut state);
+        }
+        self.watcher.changed.notify_one();
+    }
+
+    fn set_unknown(&self, why: Why) {
+        lock_state(&self.state).unknown_reason = Some(why);
+        self.watcher.changed.notify_one();
+    }
+
+    /// Counts a failed request, and returns the number of consecutive failures. Only the second one
+    /// is reported as an outage, because one broken connection does not matter if the next one
+    /// works.
+    fn record_failure(&self, api_error: &ApiError) -> u32 {
+        let now = self.watcher.clock.now();
+        let failures = {
+            let mut state = lock_state(&self.state);
+            state.consecutive_failures += 1;
+            if state.consecutive_failures > 1 {
+                let since = state.outage.as_ref().map_or(now, |lost| lost.since);
+                state.outage = Some(LostUpdates {
+                    since,
+                    reason: api_error.message.clone(),
+                });
+                if state.unknown_reason == Some(Why::NotAsked) {
+                    state.unknown_reason = Some(api_error.clone().into());
+                }
+            }
+            state.consecutive_failures
+        };
+
+        self.watcher.changed.notify_one();
+        failures
+    }
+
+    fn api_request(&self, verb: &'static str) -> ApiRequest<'_> {
+        let WatchSpec {
+            group,
+            resource,
+            namespace,
+            ..
+        } = &self.spec;
+        ApiRequest {
+            verb,
+            group,
+            resource,
+            namespace: namespace.as_deref(),
+            name: None,
+        }
+    }
+}
+
+/// Waits until an outage of the API server has begun and ended.
+async fn wait_for_outage_to_pass(outages: &mut tokio::sync::watch::Receiver<Option<LostUpdates>>) {
+    let has_outage = outages.wait_for(Option::is_some).await.is_ok();
+    if !has_outage || outages.wait_for(Option::is_none).await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+fn object_key(object: &Value) -> NamespacedName {
+    let metadata_field = |name: &str| {
+        object["metadata"][name]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
+    (metadata_field("namespace"), metadata_field("name"))
+}

@@ -1,0 +1,617 @@
+//! The steps of a physical restore.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+
+use crate::api::PodRef;
+use crate::api::sql::connection::SqlConnection;
+use crate::api::transfer::find_reported_value;
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, create_object, delete_object, read_all_objects, read_object,
+};
+use crate::carry_out::events::enable_restored_events;
+use crate::carry_out::executor::{StepExecutor, scheduled_pod};
+use crate::carry_out::in_pod;
+use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::decide::helper::{
+    BACKUPS_MOUNT_PATH, HELPER_LABEL, Helper, HelperKind, TemporaryServerVolume, clone_claim_spec,
+    exclusive_mount_conflict, parse_server_version, requested_claim_size,
+};
+use crate::decide::operation::restore::physical::files::{
+    PhysicalRestoreAction, RESTORE_LABEL, RestorePoint, RestoreVolumes,
+};
+use crate::model::backup::place::{BackupLocation, PvcPath};
+use crate::model::backup::{
+    BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin, Compression,
+};
+use crate::model::fact::Why;
+use crate::model::grastate::Grastate;
+use crate::model::journal_summary::JOURNAL_LABEL;
+use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::sql::quote_string;
+
+use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
+use super::temporary_server::TemporaryServer;
+use super::{FILES_SCRIPT, now_in_whole_seconds, read_enabled_events};
+
+const REPLACE_SCRIPT: &str = include_str!("replace.sh");
+/// The suffix of the name of the Job on the staging PVC. It is the same in every run, so that a
+/// second run waits for the Job of the first.
+const STAGING_JOB_SUFFIX: &str = "stage";
+/// The time limit for deleting a PVC. The pod of a finished Job keeps it in use for a minute.
+const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(180);
+
+impl StepExecutor<'_> {
+    pub(in crate::carry_out) async fn run_file_action(
+        &self,
+        snapshot: &Snapshot,
+        volumes: &RestoreVolumes,
+        action: &PhysicalRestoreAction,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let step = PhysicalRestoreStep {
+            executor: self,
+            snapshot,
+            volumes,
+            dry_run,
+        };
+
+        match action {
+            PhysicalRestoreAction::StageBackup {
+                point,
+                accounts_source,
+            } => Box::pin(step.stage_backup(point, *accounts_source)).await,
+            PhysicalRestoreAction::CreateArchiveClaims { is_topology_known } => {
+                Box::pin(step.reserve_archive_pvcs(*is_topology_known)).await
+            }
+            PhysicalRestoreAction::ArchiveData { file } => {
+                Box::pin(step.run_on_all_members(async |ordinal, store| {
+                    step.archive_datadir(ordinal, store, file).await
+                }))
+                .await
+            }
+            PhysicalRestoreAction::ReplaceData { file, state_uuid } => {
+                Box::pin(step.replace_datadirs(file, *state_uuid)).await
+            }
+            PhysicalRestoreAction::EnableEvents { ordinal } => {
+                let mut connection = SqlConnection::open(
+                    self.api,
+                    &PodRef::for_member(&snapshot.objects.stateful_set, *ordinal),
+                )
+                .await?;
+                enable_restored_events(&mut connection).await?;
+                connection.close();
+                Ok(())
+            }
+            PhysicalRestoreAction::DeleteClaims { includes_archives } => {
+                if *includes_archives {
+                    for ordinal in volumes.data_claims.keys() {
+                        step.delete_pvc(&volumes.archive_claim(*ordinal)).await?;
+                    }
+                }
+                step.delete_pvc(&volumes.staging_claim()).await.map(drop)
+            }
+        }
+    }
+}
+
+struct PhysicalRestoreStep<'a> {
+    executor: &'a StepExecutor<'a>,
+    snapshot: &'a Snapshot,
+    volumes: &'a RestoreVolumes,
+    dry_run: bool,
+}
+
+impl PhysicalRestoreStep<'_> {
+    /// Restores the backup onto the staging PVC. Each attempt begins with a new PVC, because binary
+    /// logs must not be applied twice.
+    async fn stage_backup(
+        &self,
+        point: &RestorePoint,
+        accounts_source: Option<Ordinal>,
+    ) -> Result<(), ChangeFailure> {
+        self.ensure_no_foreign_pod().await?;
+        let name = self.volumes.staging_claim();
+        let place = BackupLocation::parse(point.location.clone().into())
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let helper = self.staging_helper(if let BackupLocation::Pvc(on_pvc) = &place {
+            Some(&on_pvc.claim)
+        } else {
+            None
+        })?;
+        self.executor
+            .prepare_helpers(
+                &self.snapshot.objects.stateful_set,
+                std::slice::from_ref(&helper),
+                self.dry_run,
+            )
+            .await?;
+
+        let deletion = async {
+            while !self.dry_run && self.delete_pvc(&name).await? {
+                sleep(self.executor.check_interval).await;
+            }
+            Ok::<_, ChangeFailure>(())
+        };
+        timeout(PVC_DELETION_TIMEOUT, deletion)
+            .await
+            .map_err(|_| {
+                ChangeFailure::Rejected(format!(
+                    "the PVC {name} of an earlier attempt is still in use"
+                ))
+            })??;
+
+        // What fits on the smallest volume fits on all.
+        let specs = join_all(
+            self.volumes
+                .data_claims
+                .values()
+                .map(|claim| self.read_pvc_spec(claim)),
+        )
+        .await
+        .into_iter()
+        .collect::<Result<Vec<_>, _>>()?;
+        let smallest = specs
+            .into_iter()
+            .min_by_key(requested_claim_size)
+            .ok_or(ChangeFailure::NotFound)?;
+
+        let volume_snapshot = if let BackupLocation::Snapshot(name) = &place {
+            Some((name.as_str(), point.backup.file.size_bytes))
+        } else {
+            None
+        };
+        if volume_snapshot.is_some_and(|(_, size)| requested_claim_size(&smallest) < Some(size)) {
+            return Err(ChangeFailure::NotRun(
+                "the snapshot is larger than a PVC of the cluster: run `pvc expand` first"
+                    .to_owned(),
+            ));
+        }
+
+        self.create_pvc(&name, clone_claim_spec(&smallest, volume_snapshot))
+            .await?;
+        match self
+            .with_helper_pod(&helper, async |pod| {
+                self.restore_on_temporary_server(pod, point, &place, accounts_source)
+                    .await
+            })
+            .await
+        {
+            Err(ChangeFailure::Rejected(why)) if self.delete_pvc(&name).await.is_ok() => {
+                Err(ChangeFailure::NotRun(why))
+            }
+            staged => staged,
+        }
+    }
+
+    async fn restore_on_temporary_server(
+        &self,
+        pod: Pod,
+        point: &RestorePoint,
+        place: &BackupLocation,
+        accounts_source: Option<Ordinal>,
+    ) -> Result<(), Why> {
+        let api = self.executor.api;
+        let backup = &point.backup;
+        let mut server = TemporaryServer::new(api, pod)?;
+        server.cluster_datadir = Some(self.volumes.datadir.clone());
+        if let BackupLocation::Pvc(PvcPath {
+            path: Some(file), ..
+        }) = place
+            && PvcStorage::for_reading(api, server.pod.clone())
+                .verified_description(file)
+                .await?
+                .file
+                != backup.file
+        {
+            return Err(Why::Failed(format!(
+                "{place} was replaced since the restore began"
+            )));
+        }
+        server.start(backup, place).await?;
+
+        if let Some(until) = point.until {
+            Box::pin(server.roll_forward(api, self.snapshot, backup, place, until)).await?;
+        }
+        if let Some(ordinal) = accounts_source {
+            server
+                .load_from_member(api, self.snapshot, ordinal, &[], "accounts")
+                .await?;
+        }
+
+        // The files of a replica do not show which events ran, and only `backup create` records
+        // that.
+        let has_recorded_events =
+            backup.origin.is_some() && backup.method != BackupCreationMethod::Offline;
+        let enabled_events = if has_recorded_events {
+            backup.contents.events.clone()
+        } else {
+            read_enabled_events(api, self.snapshot).await
+        };
+        let event_literals: Vec<String> = [quote_string("")]
+            .into_iter()
+            .chain(enabled_events.iter().map(|name| quote_string(name)))
+            .collect();
+        let backup_version = backup
+            .origin
+            .as_ref()
+            .map_or("", |origin| &origin.server_version);
+
+        server
+            .run_script(&server.build_script(
+                &[
+                    ("events", &event_literals.join(", ")),
+                    ("made", backup_version),
+                ],
+                "finish",
+            ))
+            .await
+            .map(drop)
+    }
+
+    /// Creates the archive PVCs and tests them, so that a volume that cannot be mounted beside the
+    /// data is found before the cluster stops.
+    async fn reserve_archive_pvcs(&self, is_kind_known: bool) -> Result<(), ChangeFailure> {
+        for (ordinal, claim) in &self.volumes.data_claims {
+            self.create_pvc(
+                &self.volumes.archive_claim(*ordinal),
+                clone_claim_spec(&self.read_pvc_spec(claim).await?, None),
+            )
+            .await?;
+        }
+
+        let script = self.build_script(&[], "try_volumes");
+        let mountable_members = self
+            .volumes
+            .data_claims
+            .keys()
+            .filter(|ordinal| exclusive_mount_conflict(self.snapshot, **ordinal).is_none());
+        let standalone_count = Cell::new(0);
+        self.run_on_members(mountable_members, async |_, store| {
+            let is_standalone =
+                find_reported_value(&self.run_script(store, &script).await?, "joins")
+                    == Some("none");
+            standalone_count.set(standalone_count.get() + usize::from(is_standalone));
+            Ok(())
+        })
+        .await?;
+
+        if !is_kind_known && standalone_count.get() == self.volumes.data_claims.len() {
+            return Err(ChangeFailure::Rejected(
+                "no data directory is that of a replica or a Galera member: the servers would not form a cluster".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    async fn archive_datadir(
+        &self,
+        ordinal: Ordinal,
+        store: &PvcStorage<'_>,
+        file: &str,
+    ) -> Result<(), Why> {
+        let started_at = now_in_whole_seconds(self.executor.clock);
+        let output = self
+            .run_script(store, &self.build_script(&[("file", file)], "archive"))
+            .await?;
+
+        let (size_bytes, sha256) = parse_size_and_checksum(&output)
+            .ok_or_else(|| Why::Failed("the checksum of the archive is unknown".to_owned()))?;
+        let dump = BackupFileInfo {
+            compression: find_reported_value(&output, "compression")
+                .and_then(Compression::from_program),
+            size_bytes,
+            sha256: Some(sha256),
+        };
+        let origin = BackupOrigin {
+            namespace: self.snapshot.target.namespace.clone(),
+            name: self.snapshot.target.name.clone(),
+            pod: self.snapshot.pod_name(ordinal),
+            server_version: parse_server_version(&output)
+                .map_err(Why::Failed)?
+                .to_string(),
+        };
+
+        store
+            .commit_backup(
+                file,
+                &BackupDescription {
+                    origin: Some(origin),
+                    ..BackupDescription::new(BackupCreationMethod::Offline, started_at, dump)
+                },
+            )
+            .await
+    }
+
+    async fn replace_datadirs(
+        &self,
+        file: &str,
+        state_uuid: Option<Uuid>,
+    ) -> Result<(), ChangeFailure> {
+        let api = self.executor.api;
+        let first_member = self.volumes.data_claims.keys().next();
+        let grastate_text = |ordinal: Ordinal| match state_uuid {
+            Some(uuid) if Some(&ordinal) == first_member => Grastate {
+                uuid,
+                seqno: Some(0),
+                safe_to_bootstrap: Some(true),
+                ..Grastate::distrusted()
+            }
+            .to_string(),
+            Some(_) => Grastate::distrusted().to_string(),
+            None => String::new(),
+        };
+
+        let send_files = async |server: &TemporaryServer, ordinal, store: &PvcStorage<'_>| {
+            self.ensure_still_stopped().await?;
+            let sender = RelayEndpoint {
+                pod: &server.pod,
+                ip: &server.ip,
+                script: server.build_script(&[], "give_files"),
+            };
+            let receiver = RelayEndpoint {
+                pod: &store.pod,
+                ip: &store.ip,
+                script: self.build_script(
+                    &[("file", file), ("grastate", &grastate_text(ordinal))],
+                    "replace",
+                ),
+            };
+            relay_between_pods(api, self.volumes.member_traffic, &sender, &receiver).await?;
+            Ok(())
+        };
+
+        self.with_helper_pod(&self.staging_helper(None)?, async |pod| {
+            let server = TemporaryServer::new(api, pod)?;
+            // An idle helper pod ends, and the receivers may need minutes to start.
+            let keep_alive = async {
+                loop {
+                    sleep(Duration::from_secs(15)).await;
+                    let _ = server.run_script(&in_pod::build_plain_script(&[], &[], "sleep 10; echo \"$done\"")).await;
+                }
+            };
+            tokio::select! {
+                sent = Box::pin(self.run_on_all_members(async |ordinal, store| send_files(&server, ordinal, store).await)) => Ok(sent?),
+                never = keep_alive => never,
+            }
+        })
+        .await
+    }
+
+    /// Fails if the cluster may no longer be stopped. Minutes may have passed since the last check.
+    async fn ensure_still_stopped(&self) -> Result<(), Why> {
+        self.ensure_no_foreign_pod().await?;
+        let stateful_set = &self.snapshot.objects.stateful_set;
+        let current = read_object(
+            self.executor.api,
+            ResourceKind::StatefulSets,
+            &stateful_set.namespace,
+            &stateful_set.name,
+        )
+        .await?;
+
+        if current["metadata"]["generation"] == stateful_set.generation {
+            Ok(())
+        } else {
+            Err(Why::Failed(
+                "another client changed the StatefulSet".to_owned(),
+            ))
+        }
+    }
+
+    /// Fails if a pod outside of the StatefulSet mounts a data PVC. Such a pod, for example the
+    /// bootstrap pod of an abandoned recovery, may run a server on the data.
+    async fn ensure_no_foreign_pod(&self) -> Result<(), ChangeFailure> {
+        let stateful_set = &self.snapshot.objects.stateful_set;
+        let is_data_volume = |volume: &Value| {
+            self.volumes
+                .data_claims
+                .values()
+                .any(|claim| volume["persistentVolumeClaim"]["claimName"] == *claim)
+        };
+        let is_foreign_user = |pod: &Value| {
+            let is_ours = pod["metadata"]["name"]
+                .as_str()
+                .and_then(|name| Ordinal::from_pod_name(&stateful_set.name, name))
+                .is_some()
+                || !pod["metadata"]["labels"][HELPER_LABEL].is_null();
+            let has_ended = matches!(
+                pod["status"]["phase"].as_str(),
+                Some("Succeeded" | "Failed")
+            );
+            !is_ours
+                && !has_ended
+                && pod["spec"]["volumes"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .any(is_data_volume)
+        };
+
+        let foreign_pod = read_all_objects(
+            self.executor.api,
+            ResourceKind::Pods,
+            &stateful_set.namespace,
+        )
+        .await?
+        .into_iter()
+        .find(is_foreign_user);
+        foreign_pod.map_or(Ok(()), |pod| {
+            Err(ChangeFailure::NotRun(format!(
+                "the pod {} mounts a PVC of {}: end it first",
+                pod["metadata"]["name"], stateful_set.name
+            )))
+        })
+    }
+
+    async fn run_on_all_members(
+        &self,
+        work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), Why>,
+    ) -> Result<(), ChangeFailure> {
+        self.run_on_members(self.volumes.data_claims.keys(), work)
+            .await
+    }
+
+    /// Does `work` on the volumes of all `ordinals` at the same time.
+    async fn run_on_members(
+        &self,
+        ordinals: impl Iterator<Item = &Ordinal>,
+        work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), Why>,
+    ) -> Result<(), ChangeFailure> {
+        let tasks = ordinals.map(async |ordinal| {
+            self.with_helper_pod(&self.archive_helper(*ordinal)?, async |pod| {
+                work(*ordinal, &PvcStorage::new(self.executor.api, pod)?).await
+            })
+            .await
+        });
+        join_all(tasks).await.into_iter().collect()
+    }
+
+    async fn with_helper_pod(
+        &self,
+        helper: &Helper,
+        work: impl AsyncFnOnce(Pod) -> Result<(), Why>,
+    ) -> Result<(), ChangeFailure> {
+        let pods = self
+            .executor
+            .prepare_helpers(
+                &self.snapshot.objects.stateful_set,
+                std::slice::from_ref(helper),
+                self.dry_run,
+            )
+            .await?;
+        let Some(pods) = pods.map(|pods| pods.with_overlap(false)) else {
+            return Ok(());
+        };
+
+        Box::pin(pods.with_pod(helper, |pod| work(pod)))
+            .await
+            .flatten()
+            .map_err(|why| match why {
+                Why::Forbidden(permission) => ChangeFailure::Forbidden(permission),
+                why => ChangeFailure::Rejected(why.to_string()),
+            })
+    }
+
+    fn archive_helper(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
+        let template = self
+            .executor
+            .helper_template(&self.snapshot.objects.stateful_set);
+        let claim = self.volumes.archive_claim(ordinal);
+        template
+            .archive_helper(
+                ordinal,
+                scheduled_pod(self.snapshot, ordinal),
+                &self.volumes.datadir,
+                &claim,
+            )
+            .map_err(ChangeFailure::Rejected)
+    }
+
+    fn staging_helper(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
+        let volume = TemporaryServerVolume::ExistingClaim(self.volumes.staging_claim());
+        self.executor
+            .helper_template(&self.snapshot.objects.stateful_set)
+            .temporary_server_helper(STAGING_JOB_SUFFIX, &volume, backup_pvc, None)
+            .map_err(ChangeFailure::Rejected)
+    }
+
+    fn build_script(&self, extra_settings: &[(&str, &str)], function: &str) -> String {
+        in_pod::build_plain_script(
+            &[
+                &[
+                    ("folder", BACKUPS_MOUNT_PATH),
+                    ("datadir", &self.volumes.datadir),
+                ],
+                extra_settings,
+            ]
+            .concat(),
+            &[FILES_SCRIPT, REPLACE_SCRIPT],
+            function,
+        )
+    }
+
+    async fn run_script(&self, store: &PvcStorage<'_>, script: &str) -> Result<String, Why> {
+        in_pod::run_script_for_text(
+            self.executor.api,
+            &store.pod,
+            script,
+            HelperKind::BackupStorage.lifetime(),
+        )
+        .await
+    }
+
+    /// Reads the spec of a PVC, with the actual size of its volume, which may be more than was
+    /// requested.
+    async fn read_pvc_spec(&self, claim: &str) -> Result<Value, ChangeFailure> {
+        let mut object = read_object(
+            self.executor.api,
+            ResourceKind::Claims,
+            &self.snapshot.target.namespace,
+            claim,
+        )
+        .await?;
+        if let Some(size) = object.pointer("/status/capacity/storage").cloned() {
+            object["spec"]["resources"] = json!({"requests": {"storage": size}});
+        }
+        Ok(object["spec"].take())
+    }
+
+    /// Creates a PVC without an owner, because the old data must outlive the StatefulSet. An
+    /// existing PVC of this name is from an earlier attempt, and is kept.
+    async fn create_pvc(&self, name: &str, spec: Value) -> Result<(), ChangeFailure> {
+        let labels =
+            json!({JOURNAL_LABEL.0: JOURNAL_LABEL.1, RESTORE_LABEL: self.volumes.restore_id});
+        let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name, "labels": labels}, "spec": spec});
+        match create_object(
+            self.executor.api,
+            ResourceKind::Claims,
+            &self.snapshot.target.namespace,
+            &claim,
+            self.dry_run,
+        )
+        .await
+        {
+            Ok(_) | Err(ChangeFailure::AlreadyExists) => Ok(()),
+            Err(denied) => Err(denied),
+        }
+    }
+
+    /// Deletes a PVC that this restore created, and returns whether it existed.
+    async fn delete_pvc(&self, name: &str) -> Result<bool, ChangeFailure> {
+        let api = self.executor.api;
+        let namespace = &self.snapshot.target.namespace;
+        let deletion = async {
+            let claim = read_object(api, ResourceKind::Claims, namespace, name).await?;
+            let uid = claim["metadata"]["uid"]
+                .as_str()
+                .filter(|_| claim["metadata"]["labels"][RESTORE_LABEL] == self.volumes.restore_id);
+            let uid = uid.ok_or_else(|| {
+                ChangeFailure::Rejected(format!(
+                    "there is a PVC {name} that this restore did not create"
+                ))
+            })?;
+            delete_object(
+                api,
+                ResourceKind::Claims,
+                namespace,
+                name,
+                uid,
+                self.dry_run,
+            )
+            .await
+        };
+
+        match deletion.await {
+            Err(ChangeFailure::NotFound) => Ok(false),
+            deleted => deleted.map(|()| true),
+        }
+    }
+}

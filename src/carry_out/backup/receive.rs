@@ -1,0 +1,218 @@
+//! Stores the backup that a server sends.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::api::transfer::{ReceivedFile, TransferError, find_reported_value, receive_file};
+use crate::carry_out::in_pod;
+use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::model::backup::format::FileFormat;
+use crate::model::backup::{BackupCreationMethod, BackupDescription, Compression};
+use crate::model::fact::Why;
+
+use super::recompress::GzipToZstd;
+use super::storage::local::LocalStorage;
+use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
+use super::storage::{ChecksumHasher, FileWriter, Storage, StorageError};
+use super::{BackupTask, TransferredBackup, now_in_whole_seconds};
+
+/// The pause between two checks of the size of a file that a helper pod receives.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const ZSTD_PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+const FIND_ZSTD_SCRIPT: &str =
+    r#"find_zstd() { echo "kubectl-mariadb: zstd $(command -v zstd)"; echo "$done"; }"#;
+const ZSTD_FORMAT: FileFormat = FileFormat::Compressed(Compression::Zstd);
+
+impl BackupTask<'_> {
+    /// Creates the backup in a local file. `report_bytes` receives the number of bytes so far.
+    pub async fn create_local_file(
+        &self,
+        file: &Path,
+        report_bytes: impl FnMut(u64),
+    ) -> Result<BackupDescription, Why> {
+        let path = file.to_string_lossy();
+        Ok(self
+            .create_in_storage(&LocalStorage, &path, report_bytes)
+            .await?)
+    }
+
+    /// Creates the backup at `path` in `storage`, in the format that the file name implies. The
+    /// file appears only when it is complete.
+    pub async fn create_in_storage(
+        &self,
+        storage: &dyn Storage,
+        path: &str,
+        report_bytes: impl FnMut(u64),
+    ) -> Result<BackupDescription, StorageError> {
+        let started_at = now_in_whole_seconds(self.clock);
+        let format =
+            FileFormat::from_file_name(path).map_err(|error| Why::Failed(error.to_string()))?;
+
+        if let Some(pvc_storage) = storage.as_pvc()
+            && (format != ZSTD_FORMAT || self.has_zstd().await?)
+        {
+            let sent = self
+                .send_to_pvc(pvc_storage, path, format, report_bytes)
+                .await;
+            if sent.is_err() {
+                pvc_storage.discard_partial_file(path).await;
+            }
+
+            let backup = self.build_description(started_at, sent?);
+            pvc_storage.commit_backup(path, &backup).await?;
+            return Ok(backup);
+        }
+
+        let writer = storage.create_file(path, self.expected_size()).await?;
+        let sent = self.send_through_exec(writer, format, report_bytes).await?;
+        let backup = self.build_description(started_at, sent);
+
+        storage
+            .write_description(path, &backup)
+            .await
+            .map_err(|error| {
+                let name = storage.display_name(path);
+                Why::Failed(format!(
+                    "{name} is complete, but has no description: {error}"
+                ))
+            })?;
+
+        Ok(backup)
+    }
+
+    /// Creates the backup and passes it to `writer` without compression.
+    pub async fn stream_to(
+        &self,
+        writer: impl FileWriter,
+        report_bytes: impl FnMut(u64),
+    ) -> Result<BackupDescription, StorageError> {
+        let started_at = now_in_whole_seconds(self.clock);
+        let sending = self.send_through_exec(Box::new(writer), FileFormat::Plain, report_bytes);
+        Ok(self.build_description(started_at, sending.await?))
+    }
+
+    /// Estimates the size of the backup. A physical backup also contains indexes and free pages.
+    fn expected_size(&self) -> u64 {
+        let factor = if self.method == BackupCreationMethod::Logical {
+            1
+        } else {
+            2
+        };
+        self.contents.data_bytes() * factor
+    }
+
+    async fn has_zstd(&self) -> Result<bool, Why> {
+        let script = in_pod::build_plain_script(&[], &[FIND_ZSTD_SCRIPT], "find_zstd");
+        let output =
+            in_pod::run_script_for_text(self.api, &self.pod, &script, ZSTD_PROBE_TIMEOUT).await?;
+        Ok(find_reported_value(&output, "zstd").is_some_and(|path| !path.is_empty()))
+    }
+
+    /// Sends the backup through an exec to `writer`. The bytes are stored as they arrive, unless
+    /// zstd is required and the server sends gzip.
+    async fn send_through_exec(
+        &self,
+        mut writer: Box<dyn FileWriter + '_>,
+        format: FileFormat,
+        mut report_bytes: impl FnMut(u64),
+    ) -> Result<TransferredBackup, StorageError> {
+        let script = self.build_script(compressor_for(format)).await?;
+        let mut size = 0;
+        let mut converter = None;
+        let mut converted_hasher = ChecksumHasher::default();
+        let received = receive_file(self.api, &self.pod, &script, async |bytes: &[u8]| {
+            if size == 0 && format == ZSTD_FORMAT {
+                converter = GzipToZstd::new_if_gzip(bytes)?;
+            }
+            size += bytes.len() as u64;
+            report_bytes(size);
+
+            let Some(converter) = &mut converter else {
+                return writer.write(bytes).await.map_err(io::Error::other);
+            };
+            let bytes = converter.convert(bytes)?;
+            converted_hasher.update(&bytes);
+            writer.write(&bytes).await.map_err(io::Error::other)
+        });
+        let ReceivedFile {
+            size,
+            sha256,
+            stderr: script_output,
+        } = received.await.map_err(|cut| match cut {
+            TransferError::Local(error) => {
+                error.downcast().unwrap_or_else(StorageError::Destination)
+            }
+            TransferError::Remote(why) => why.into(),
+        })?;
+
+        let mut sent = TransferredBackup::parse(&script_output, size, sha256)?;
+        if let Some(converter) = converter {
+            let rest = converter.finish().map_err(StorageError::Destination)?;
+            converted_hasher.update(&rest);
+            writer.write(&rest).await?;
+
+            let checksum = converted_hasher.finish();
+            sent.dump.compression = Some(Compression::Zstd);
+            sent.dump.size_bytes = checksum.size;
+            sent.dump.sha256 = Some(checksum.sha256);
+        }
+
+        writer.finish().await?;
+        Ok(sent)
+    }
+
+    /// Sends the backup from the server's pod to the helper pod of a PVC, directly where that is
+    /// possible and safe.
+    async fn send_to_pvc(
+        &self,
+        pvc_storage: &PvcStorage<'_>,
+        path: &str,
+        format: FileFormat,
+        mut report_bytes: impl FnMut(u64),
+    ) -> Result<TransferredBackup, Why> {
+        let no_address = || Why::Failed(format!("{} has no IP address", self.pod.name));
+        let sender = RelayEndpoint {
+            pod: &self.pod,
+            ip: self.ip.as_deref().ok_or_else(no_address)?,
+            script: self.build_script(compressor_for(format)).await?,
+        };
+        let receiver = RelayEndpoint {
+            pod: &pvc_storage.pod,
+            ip: &pvc_storage.ip,
+            script: PvcStorage::receiving_script(path),
+        };
+
+        let report_progress = async {
+            loop {
+                sleep(SIZE_CHECK_INTERVAL).await;
+                if let Some(size) = pvc_storage.partial_file_size(path).await {
+                    report_bytes(size);
+                }
+            }
+        };
+        let (sender_output, receiver_output) = tokio::select! {
+            relayed = relay_between_pods(self.api, self.member_traffic, &sender, &receiver) => relayed?,
+            never = report_progress => never,
+        };
+
+        let (size, sha256) = parse_size_and_checksum(&receiver_output)
+            .filter(|(size, _)| {
+                find_reported_value(&sender_output, "sent") == Some(&size.to_string())
+            })
+            .ok_or_else(|| Why::Failed("not everything has arrived on the volume".to_owned()))?;
+        TransferredBackup::parse(&sender_output, size, sha256)
+    }
+}
+
+/// Returns the program that compresses in the pod. An empty name means zstd if the image has it, or
+/// else gzip.
+const fn compressor_for(format: FileFormat) -> &'static str {
+    match format {
+        FileFormat::Plain => "cat",
+        FileFormat::Compressed(Compression::Gzip) => "gzip",
+        FileFormat::Compressed(Compression::Zstd) | FileFormat::DefaultCompression => "",
+    }
+}

@@ -1,0 +1,51 @@
+//! Detects the method of a backup without a description from its first bytes.
+
+use std::io::{self, Cursor, Write};
+
+use crate::carry_out::backup::foreign::backup_method_for;
+use crate::carry_out::backup::reader::decompress;
+use crate::model::backup::BackupCreationMethod;
+
+use super::{Storage, StorageError};
+
+/// How many bytes are read to detect a format. This is more than one bzip2 block, which yields no
+/// output before its end.
+const DETECTION_BYTES: usize = 1 << 20;
+
+/// A writer that keeps the first bytes of a file, and then stops the transfer by returning an
+/// error.
+struct FileHeadWriter(Vec<u8>);
+
+impl Write for FileHeadWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() >= DETECTION_BYTES {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub(super) async fn detect_method_in_storage<S: Storage + ?Sized>(
+    storage: &S,
+    path: &str,
+) -> Result<Option<BackupCreationMethod>, StorageError> {
+    let mut head = FileHeadWriter(Vec::new());
+    match storage.read_file(path, &mut head).await {
+        Ok(_) | Err(StorageError::Destination(_)) => {}
+        Err(error) => return Err(error),
+    }
+
+    // The index of a zip archive is at its end. Only dumps are accepted in one.
+    if head.0.starts_with(b"PK\x03\x04") {
+        return Ok(Some(BackupCreationMethod::Logical));
+    }
+
+    let name = storage.display_name(path);
+    let file = decompress(Box::new(Cursor::new(head.0)))
+        .map_err(|error| StorageError::UnusableBackup(format!("{name} is damaged: {error}")))?;
+    Ok(backup_method_for(file.content_type))
+}

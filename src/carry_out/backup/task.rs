@@ -1,0 +1,332 @@
+//! What a backup contains, and the script that makes it on a server.
+
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use crate::api::transfer::find_reported_value;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::carry_out::in_pod;
+use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
+use crate::carry_out::server::SqlConnection;
+use crate::decide::backup::source::CatchUpTarget;
+use crate::decide::route::MemberTraffic;
+use crate::model::backup::{
+    BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
+    Compression,
+};
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::position::GaleraPosition;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+use crate::process::Clock;
+
+use super::dump_script::{DUMP_SCRIPT, DumpOptions, PreparedDump, compare_unreplicated_tables};
+use super::schemas::ServerSchemas;
+use super::{SEND_SCRIPT, now_in_whole_seconds};
+
+/// How long a server may take to apply what the other servers have committed.
+const CATCH_UP_TIMEOUT_SECONDS: u32 = 60;
+
+/// Waits until the server has applied what `awaited` requires, and then lists its databases,
+/// including the system databases.
+pub async fn read_server_contents(
+    api: &Api,
+    pod: &PodRef,
+    awaited: &CatchUpTarget,
+) -> Result<BackupContents, ChangeFailure> {
+    let mut connection = SqlConnection::open(api, pod).await?;
+    match awaited {
+        CatchUpTarget::Nothing => {}
+        // With this setting, the next query waits until the member has caught up.
+        CatchUpTarget::GaleraCommits => drop(
+            connection
+                .execute("SET SESSION wsrep_sync_wait = 1")
+                .await?,
+        ),
+        CatchUpTarget::PrimaryPosition(position) => {
+            let rows = connection
+                .execute(&format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {CATCH_UP_TIMEOUT_SECONDS})"
+                ))
+                .await?;
+            if rows.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
+                let why = format!(
+                    "{} has not applied {position} of its primary within {CATCH_UP_TIMEOUT_SECONDS} s",
+                    pod.name
+                );
+                return Err(ChangeFailure::Rejected(why));
+            }
+        }
+    }
+
+    let databases = ServerSchemas::read(api, pod, &mut connection)
+        .await?
+        .databases;
+    let setting_rows = connection
+        .execute("SELECT @@lower_case_table_names")
+        .await?;
+    connection.close();
+
+    let lower_case_table_names = setting_rows
+        .concat()
+        .pop()
+        .flatten()
+        .and_then(|setting| setting.parse().ok())
+        .ok_or_else(|| {
+            ChangeFailure::OutcomeUnknown("lower_case_table_names is not readable".to_owned())
+        })?;
+    Ok(BackupContents {
+        databases,
+        lower_case_table_names,
+        ..BackupContents::default()
+    })
+}
+
+/// Returns the names of the scheduled events that are enabled on any server that is not a replica.
+/// Servers that cannot be queried are skipped.
+pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<String> {
+    let is_source = |server: &Server| server.channels.is_empty();
+    let sources = snapshot
+        .members
+        .iter()
+        .filter(|(_, member)| member.server.known().is_ok_and(is_source));
+
+    let queries = sources.map(async |(ordinal, _)| {
+        let mut connection = SqlConnection::open(
+            api,
+            &PodRef::for_member(&snapshot.objects.stateful_set, *ordinal),
+        )
+        .await
+        .ok()?;
+        let rows = connection
+            .execute("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
+            .await
+            .ok()?;
+        connection.close();
+        Some(
+            rows.into_iter()
+                .flatten()
+                .flatten()
+                .collect::<Vec<String>>(),
+        )
+    });
+
+    join_all(queries)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
+}
+
+/// A backup to be made: the source server, the method and the contents.
+pub struct BackupTask<'a> {
+    pub api: &'a Api,
+    pub pod: PodRef,
+    /// The IP address of the pod, for a backup to a PVC.
+    pub ip: Option<String>,
+    pub member_traffic: MemberTraffic,
+    pub method: BackupCreationMethod,
+    /// Whether a dump can contain the GTID position of the server's binary log.
+    pub has_binlog: bool,
+    pub contents: BackupContents,
+    pub options: DumpOptions,
+    pub origin: Option<BackupOrigin>,
+    pub galera_position: Option<GaleraPosition>,
+    /// For a temporary server: the time since which its contents have not changed, and their GTID
+    /// position.
+    pub frozen_at: Option<(Timestamp, Option<String>)>,
+    pub clock: Clock,
+}
+
+/// A backup that was transferred completely, with what its script reported.
+pub(super) struct TransferredBackup {
+    pub dump: BackupFileInfo,
+    pub omissions: Vec<String>,
+    pub accounts: Vec<String>,
+    pub gtid: Option<String>,
+    /// When a physical copy ended, by the server's clock, which the binary logs use too.
+    pub ended_at: Option<Timestamp>,
+}
+
+impl<'a> BackupTask<'a> {
+    /// Creates the task for a logical backup of a cluster member.
+    ///
+    /// # Errors
+    /// If the state of the member's server is unknown.
+    pub fn for_member(
+        api: &'a Api,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        clock: Clock,
+    ) -> Result<Self, Why> {
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let ip = snapshot
+            .members
+            .get(&ordinal)
+            .and_then(|member| member.pod.as_ref()?.ip.clone());
+        let server = snapshot
+            .members
+            .get(&ordinal)
+            .map(|member| member.server.known())
+            .transpose()
+            .map_err(Clone::clone)?;
+        let server =
+            server.ok_or_else(|| Why::NotRunning(format!("there is no pod {}", pod.name)))?;
+        let origin = BackupOrigin {
+            namespace: snapshot.target.namespace.clone(),
+            name: snapshot.target.name.clone(),
+            pod: pod.name.clone(),
+            server_version: server.version.to_string(),
+        };
+
+        let method = BackupCreationMethod::Logical;
+        let has_binlog = server.logs_all_changes();
+        Ok(Self {
+            api,
+            pod,
+            ip,
+            member_traffic: MemberTraffic::from_snapshot(snapshot),
+            method,
+            has_binlog,
+            contents: BackupContents::default(),
+            options: DumpOptions::for_member(snapshot, ordinal),
+            origin: Some(origin),
+            galera_position: server.galera_position(),
+            frozen_at: None,
+            clock,
+        })
+    }
+
+    pub(super) fn build_description(
+        &self,
+        started_at: Timestamp,
+        transferred: TransferredBackup,
+    ) -> BackupDescription {
+        let (as_of, gtid) = self
+            .frozen_at
+            .clone()
+            .unwrap_or((started_at, transferred.gtid));
+        BackupDescription {
+            format_version: self.method.description_format(),
+            method: self.method,
+            origin: self.origin.clone(),
+            galera_position: self.galera_position,
+            started_at: as_of,
+            ended_at: transferred
+                .ended_at
+                .unwrap_or_else(|| now_in_whole_seconds(self.clock)),
+            gtid,
+            contents: self.contents.clone(),
+            file: transferred.dump,
+            omissions: transferred.omissions,
+            accounts: transferred.accounts,
+        }
+    }
+
+    fn database_names(&self) -> Vec<String> {
+        let databases = self.contents.databases.iter();
+        databases.map(|database| database.name.clone()).collect()
+    }
+
+    /// Returns a note for the rows that the backup lacks because tables differ between Galera
+    /// members.
+    pub(super) async fn unreplicated_row_notes(&self) -> Vec<String> {
+        let others = &self.options.other_members;
+        let databases = self.database_names();
+        Box::pin(compare_unreplicated_tables(
+            self.api, &self.pod, others, &databases,
+        ))
+        .await
+    }
+
+    /// Builds the script that sends the backup: to the other pod of a relay, or else to stdout.
+    pub(super) async fn build_script(&self, compressor: &str) -> Result<String, Why> {
+        let api = self.api;
+        let pod = &self.pod;
+        let options = &self.options;
+        let databases = self.database_names();
+
+        let mut notes = format_note_lines("left out", &self.unreplicated_row_notes().await);
+        notes += &format_note_lines("left out", &options.inherited_omissions);
+        let commands = if self.method == BackupCreationMethod::Logical {
+            let dump = Box::pin(PreparedDump::prepare(api, pod, &databases, options)).await?;
+            notes += &format_note_lines("left out", dump.omissions());
+            notes += &format_note_lines("account", &dump.account_names);
+            dump.shell_commands(&databases, &self.contents.events, options)
+        } else {
+            "copy".to_owned()
+        };
+
+        let position_options = if self.has_binlog {
+            "--master-data=2 --gtid"
+        } else {
+            ""
+        };
+        let settings = [
+            ("position", position_options),
+            ("packer", compressor),
+            ("notes", &notes),
+        ];
+        Ok(in_pod::build_sql_script(
+            api,
+            &settings,
+            &[PHYSICAL_COPY_SCRIPT, SEND_SCRIPT, DUMP_SCRIPT],
+            &commands,
+        ))
+    }
+}
+
+/// Formats `texts` as lines that the script prints with its own output, for
+/// [`TransferredBackup::parse`].
+fn format_note_lines(kind: &str, texts: &[String]) -> String {
+    texts
+        .iter()
+        .map(|text| {
+            format!(
+                "kubectl-mariadb: {kind} {}\n",
+                text.replace(char::is_control, " ")
+            )
+        })
+        .collect()
+}
+
+impl TransferredBackup {
+    /// Parses the values that the sending script printed.
+    pub(super) fn parse(script_output: &str, size_bytes: u64, sha256: String) -> Result<Self, Why> {
+        let compressor = find_reported_value(script_output, "compression")
+            .ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
+        let ended_at = find_reported_value(script_output, "clock")
+            .and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
+
+        let notes_with_prefix = |prefix: &str| {
+            let texts = script_output
+                .lines()
+                .filter_map(|line| line.strip_prefix(prefix));
+            texts.map(str::to_owned).collect()
+        };
+
+        Ok(Self {
+            dump: BackupFileInfo {
+                compression: Compression::from_program(compressor),
+                size_bytes,
+                sha256: Some(sha256),
+            },
+            omissions: notes_with_prefix("kubectl-mariadb: left out "),
+            accounts: notes_with_prefix("kubectl-mariadb: account "),
+            gtid: parse_gtid_position(script_output),
+            ended_at,
+        })
+    }
+}
+
+/// Finds the GTID position in a dump comment such as `-- SET GLOBAL gtid_slave_pos='0-100-7';`.
+fn parse_gtid_position(script_output: &str) -> Option<String> {
+    let (_, after) = script_output.split_once("gtid_slave_pos='")?;
+    after
+        .split_once('\'')
+        .map(|(position, _)| position.to_owned())
+        .filter(|position| !position.is_empty())
+}

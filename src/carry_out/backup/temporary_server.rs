@@ -1,0 +1,280 @@
+//! A temporary server that runs on a backup in a helper pod. It proves that the backup can be
+//! restored, and can dump parts of it. No client can reach the server, and it belongs to no
+//! cluster.
+
+use std::cell::OnceCell;
+
+use crate::api::transfer::find_reported_value;
+use crate::api::{Api, PodRef};
+use crate::carry_out::in_pod;
+use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
+use crate::decide::backup::source::CatchUpTarget;
+use crate::decide::backup::trial_load::DEFAULT_DATABASE;
+use crate::decide::helper::{
+    BACKUPS_MOUNT_PATH, HELPER_CONTAINER, HelperKind, TEMPORARY_SERVER_PATH,
+};
+use crate::decide::route::MemberTraffic;
+use crate::model::backup::place::{BackupLocation, PvcPath};
+use crate::model::backup::{BackupContents, BackupCreationMethod, BackupDescription};
+use crate::model::fact::Why;
+use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::temporary_server_input::BackupInput;
+pub use super::temporary_server_input::LoadedDump;
+use super::{FILES_SCRIPT, LOAD_SCRIPT, SEND_SCRIPT, read_server_contents};
+
+const SERVER_SCRIPT: &str = include_str!("drill.sh");
+const UNPACK_SCRIPT: &str = include_str!("unpack.sh");
+
+/// The program that compresses SQL sent between pods. Every image has gzip, both the cluster's and
+/// the temporary server's.
+const RELAY_COMPRESSOR: &str = "gzip";
+
+/// A helper pod that runs a MariaDB server on a restored backup.
+pub struct TemporaryServer {
+    /// An API client that logs in without a password, because the temporary server has none.
+    api: Api,
+    pub pod: PodRef,
+    pub(super) ip: String,
+    /// The data directory of the cluster, if the files will be copied there.
+    pub(super) cluster_datadir: Option<String>,
+    /// The database to load into if the dump names none.
+    pub default_database: String,
+    /// The result of loading a logical backup. Set once the server has started on one.
+    pub loaded_dump: OnceCell<LoadedDump>,
+}
+
+/// The result of reading every table of a temporary server.
+pub struct TableCheckResult {
+    /// The number of tables, including the system tables.
+    pub table_count: u64,
+    pub row_count: u64,
+    /// The Galera or GTID position in the restored files.
+    pub position: Option<String>,
+}
+
+impl TemporaryServer {
+    /// # Errors
+    /// If the pod has no IP address.
+    pub fn new(api: &Api, pod: Pod) -> Result<Self, Why> {
+        let ip = pod
+            .ip
+            .ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
+        let pod = PodRef {
+            namespace: api.namespace().to_owned(),
+            name: pod.name,
+            container: HELPER_CONTAINER.to_owned(),
+        };
+
+        Ok(Self {
+            api: api.without_password(),
+            pod,
+            ip,
+            cluster_datadir: None,
+            default_database: DEFAULT_DATABASE.to_owned(),
+            loaded_dump: OnceCell::new(),
+        })
+    }
+
+    #[must_use]
+    pub const fn api(&self) -> &Api {
+        &self.api
+    }
+
+    /// Restores the backup and starts the server on it.
+    pub async fn start(
+        &self,
+        backup: &BackupDescription,
+        place: &BackupLocation,
+    ) -> Result<(), Why> {
+        let function = match backup.method {
+            BackupCreationMethod::Logical => "start_empty",
+            BackupCreationMethod::Physical => "start_copy",
+            BackupCreationMethod::Snapshot => "start_snapshot",
+            BackupCreationMethod::Offline => "start_archive",
+        };
+
+        self.restore_with_function(backup, place, function).await
+    }
+
+    /// Extracts a physical backup and applies its redo log.
+    pub async fn prepare_physical_backup(
+        &self,
+        backup: &BackupDescription,
+        place: &BackupLocation,
+    ) -> Result<(), Why> {
+        self.restore_with_function(backup, place, "prepare_copy")
+            .await
+    }
+
+    async fn restore_with_function(
+        &self,
+        backup: &BackupDescription,
+        place: &BackupLocation,
+        function: &str,
+    ) -> Result<(), Why> {
+        // If the backup does not record lower_case_table_names, the configuration of the cluster
+        // decides.
+        let is_described = backup.file.sha256.is_some()
+            && backup.method != BackupCreationMethod::Offline
+            || backup.method == BackupCreationMethod::Snapshot && backup.origin.is_some();
+        let lower_case_table_names = if is_described {
+            backup.contents.lower_case_table_names.to_string()
+        } else {
+            String::new()
+        };
+
+        let settings = [
+            ("lower", lower_case_table_names.as_str()),
+            (
+                "pod",
+                backup.origin.as_ref().map_or("", |origin| &origin.pod),
+            ),
+            (
+                "datadir_of_cluster",
+                self.cluster_datadir.as_deref().unwrap_or_default(),
+            ),
+        ];
+
+        let input = match place {
+            BackupLocation::Local(path) => BackupInput::Local(path),
+            BackupLocation::Pvc(PvcPath {
+                path: Some(file), ..
+            }) => BackupInput::Mounted(format!("{BACKUPS_MOUNT_PATH}/{file}")),
+            BackupLocation::Snapshot(_) => {
+                return self
+                    .run_script(&self.build_script(&settings, function))
+                    .await
+                    .map(drop);
+            }
+            _ => {
+                return Err(Why::Failed(format!(
+                    "{place} was not copied to this machine"
+                )));
+            }
+        };
+
+        if backup.method != BackupCreationMethod::Logical {
+            return Box::pin(self.unpack_files(&input, &backup.file, &settings, function)).await;
+        }
+
+        self.run_script(&self.build_script(&settings, function))
+            .await?;
+        let loaded = Box::pin(self.load_dump(&input)).await?;
+        self.loaded_dump.get_or_init(|| loaded);
+        Ok(())
+    }
+
+    /// Returns what the user should know about the loaded dump.
+    #[must_use]
+    pub fn load_remarks(&self) -> Vec<String> {
+        let Some(loaded) = self.loaded_dump.get() else {
+            return Vec::new();
+        };
+
+        let mut messages = Vec::new();
+        if loaded.uses_default_database {
+            messages.push(format!(
+                "the file names no database: it was loaded as {}",
+                self.default_database
+            ));
+        }
+        for view in &loaded.rejected_views {
+            messages.push(format!(
+                "the view {} was not tested: it uses objects that the backup does not contain",
+                view.name
+            ));
+        }
+
+        messages
+    }
+
+    /// Lists the databases of the temporary server.
+    pub async fn read_contents(&self) -> Result<BackupContents, Why> {
+        Ok(read_server_contents(&self.api, &self.pod, &CatchUpTarget::Nothing).await?)
+    }
+
+    /// Reads every table, and counts tables and rows.
+    ///
+    /// # Errors
+    /// If a table is damaged.
+    pub async fn check_tables(&self) -> Result<TableCheckResult, Why> {
+        let output = self.run_script(&self.build_script(&[], "check")).await?;
+        let parse_count = |what| {
+            find_reported_value(&output, what)
+                .and_then(|count| count.parse().ok())
+                .ok_or_else(|| Why::Failed(format!("the {what} were not counted")))
+        };
+
+        Ok(TableCheckResult {
+            table_count: parse_count("tables")?,
+            row_count: parse_count("rows")?,
+            position: find_reported_value(&output, "position").map(str::to_owned),
+        })
+    }
+
+    /// Loads SQL from a member of the cluster into the temporary server. The shell function
+    /// `function` produces the SQL on the member. Returns the output of that function.
+    pub(super) async fn load_from_member(
+        &self,
+        api: &Api,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        extra_settings: &[(&str, &str)],
+        function: &str,
+    ) -> Result<String, Why> {
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let ip = snapshot
+            .members
+            .get(&ordinal)
+            .and_then(|member| member.pod.as_ref()?.ip.as_deref());
+
+        let extra_settings = [extra_settings, &[("packer", RELAY_COMPRESSOR)]].concat();
+        let sender = RelayEndpoint {
+            pod: &pod,
+            ip: ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?,
+            script: in_pod::build_sql_script(
+                api,
+                &extra_settings,
+                &[PHYSICAL_COPY_SCRIPT, SEND_SCRIPT],
+                function,
+            ),
+        };
+        let receiver = RelayEndpoint {
+            pod: &self.pod,
+            ip: &self.ip,
+            script: self.build_script(&[("packer", RELAY_COMPRESSOR)], "load"),
+        };
+
+        Ok(relay_between_pods(
+            &self.api,
+            MemberTraffic::from_snapshot(snapshot),
+            &sender,
+            &receiver,
+        )
+        .await?
+        .0)
+    }
+
+    pub(super) fn build_script(&self, extra_settings: &[(&str, &str)], function: &str) -> String {
+        in_pod::build_sql_script(
+            &self.api,
+            &[&[("volume", TEMPORARY_SERVER_PATH)], extra_settings].concat(),
+            &[LOAD_SCRIPT, FILES_SCRIPT, UNPACK_SCRIPT, SERVER_SCRIPT],
+            function,
+        )
+    }
+
+    pub(super) async fn run_script(&self, script: &str) -> Result<String, Why> {
+        in_pod::run_script_for_text(
+            &self.api,
+            &self.pod,
+            script,
+            HelperKind::TemporaryServer.lifetime(),
+        )
+        .await
+    }
+}

@@ -1,0 +1,62 @@
+//! Carries out steps that do not depend on each other in parallel.
+
+use std::time::Instant;
+
+use futures::future::join_all;
+
+use crate::carry_out::journal::JournalHandle;
+use crate::decide::operation::plan::Plan;
+use crate::model::snapshot::Snapshot;
+
+use super::loop_state::OperationLoopState;
+use super::{OperationEnd, OperationEvent, OperationRunner};
+
+impl OperationRunner<'_> {
+    /// Carries out the first `count` steps of the plan in parallel. If some fail, the first failure
+    /// is handled, and the next check finds the others.
+    pub(super) async fn run_parallel_steps(
+        &self,
+        held: &mut JournalHandle<'_>,
+        state: &mut OperationLoopState,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        count: usize,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<(), OperationEnd> {
+        if !self
+            .begin_steps(held, state, snapshot, (plan, count), report_progress)
+            .await?
+        {
+            return Ok(());
+        }
+
+        let steps = &plan.steps[..count];
+        let executor = self.step_executor(held);
+        let actions = join_all(
+            steps
+                .iter()
+                .map(|step| Box::pin(executor.execute(&step.action, snapshot, false))),
+        );
+        let outcomes = self.run_with_heartbeat(held, actions).await?;
+        state.last_step_at = Instant::now();
+
+        let mut first_failure = None;
+        for (step, outcome) in steps.iter().zip(outcomes) {
+            match outcome {
+                Ok(results) => {
+                    self.record_step_result(held, snapshot, step, &results)
+                        .await?;
+                }
+                Err(error) => first_failure = first_failure.or(Some((step, error))),
+            }
+        }
+
+        match first_failure {
+            Some((step, error)) => {
+                self.handle_step_error(held, state, step, error, report_progress)
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,607 @@
+//! Minimizes the time during which no client can write in a switchover or failover. From the moment
+//! the old primary becomes read-only, or its pod is deleted, until the new one is promoted, the
+//! cluster is not checked and only connections that are already open are used. The changes are the
+//! same as in [`crate::decide::operation::primary::primary_move`], so its steps can continue
+//! wherever this code stops.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use futures::future::{join_all, try_join_all};
+use tokio::time::{sleep, timeout};
+
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::drain::kill_client_connections;
+use crate::carry_out::events::disable_events;
+use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::journal::JournalHandle;
+use crate::carry_out::relay_log;
+use crate::carry_out::replication_source::{
+    ChangeSourceStatements, LoginCheck, promotion_statements,
+};
+use crate::carry_out::server::{READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection};
+use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWait};
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::{Plan, Step};
+use crate::decide::operation::primary::switchover::failover::transactions_beyond;
+use crate::model::gtid::GtidList;
+use crate::model::names::Ordinal;
+use crate::model::replica::ReplicationChannel;
+use crate::model::replication_source::upstream_channel;
+use crate::model::snapshot::Snapshot;
+use crate::observe::activity::describe_long_statements;
+
+use super::steps::{end_for_journal_error, record_step_start};
+use super::{OperationEnd, OperationEvent, OperationRunner};
+
+/// How long the other servers may take to apply the remaining transactions, and to connect to the
+/// new primary.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many times the client connections to the old primary are closed.
+const DISCONNECT_ROUNDS: u32 = 3;
+const DISCONNECT_INTERVAL: Duration = Duration::from_millis(500);
+/// Asks whether a replica is connected to its source and applies what it receives.
+const SLAVE_RUNNING_QUERY: &str = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'";
+/// Asks what a server has logged, and from where it would continue as a replica.
+const GTID_POSITION_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_current_pos";
+
+/// An open connection to each server, and the statements that make the other servers replicate from
+/// the new primary.
+struct SwitchConnections {
+    old_primary: Ordinal,
+    new_primary: Ordinal,
+    semi_sync: Option<SemiSyncWait>,
+    connections: BTreeMap<Ordinal, SqlConnection>,
+    repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
+}
+
+impl OperationRunner<'_> {
+    /// Carries out a switchover: the steps of `plan` up to the promotion, of which the first has
+    /// begun. The remaining steps follow after the next check.
+    pub(super) async fn run_switchover_steps(
+        &self,
+        held: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        primary_move: &PrimaryMove,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<Result<ActionResults, ChangeFailure>, OperationEnd> {
+        let executor = self.step_executor(held);
+        let mut servers = match SwitchConnections::open(
+            &executor,
+            snapshot,
+            primary_move,
+            LoginCheck::Required,
+            |ordinal| !primary_move.is_absent(snapshot, ordinal),
+        )
+        .await
+        {
+            Ok(servers) => servers,
+            Err(error) => return Ok(Err(error)),
+        };
+        if let Err(error) = servers.ensure_no_blocking_statements(snapshot).await {
+            return Ok(Err(error));
+        }
+
+        let began = Instant::now();
+        if let Err(error) = servers.make_old_primary_read_only().await {
+            return Ok(Err(error));
+        }
+        let repointed = timeout(
+            3 * CATCH_UP_TIMEOUT,
+            servers.catch_up_and_repoint(&executor, snapshot, primary_move),
+        )
+        .await;
+        if !matches!(repointed, Ok(true)) {
+            return Ok(Ok(ActionResults::default()));
+        }
+        if !self
+            .record_and_promote(held, &mut servers, plan, report_progress)
+            .await?
+        {
+            return Ok(Ok(ActionResults::default()));
+        }
+
+        let write_downtime = began.elapsed();
+        servers.disconnect_old_clients().await;
+        Ok(Ok(ActionResults {
+            write_downtime: Some(write_downtime),
+            ..ActionResults::default()
+        }))
+    }
+
+    /// Carries out a failover, where the old primary is down or is fenced by the first step of
+    /// `plan`. Once the new primary has applied everything, the Services select it, it is promoted,
+    /// and the replicas replicate from it.
+    pub(super) async fn run_failover_steps(
+        &self,
+        held: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        primary_move: &PrimaryMove,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<Result<ActionResults, ChangeFailure>, OperationEnd> {
+        let executor = self.step_executor(held);
+        let responds = |ordinal: Ordinal| {
+            ordinal != primary_move.from && responding_server(snapshot, ordinal).is_some()
+        };
+        let fence_step = plan
+            .steps
+            .first()
+            .filter(|step| matches!(step.action, Action::FencePod { .. }));
+        let fencing = async {
+            match fence_step {
+                Some(step) => executor
+                    .execute(&step.action, snapshot, false)
+                    .await
+                    .map(drop),
+                None => Ok(()),
+            }
+        };
+        let opening = SwitchConnections::open(
+            &executor,
+            snapshot,
+            primary_move,
+            LoginCheck::BestEffort,
+            responds,
+        );
+        let preparations = async {
+            tokio::join!(
+                Box::pin(fencing),
+                opening,
+                executor.save_master_info(snapshot, primary_move.to)
+            )
+        };
+        let (fenced, servers, kept_source) = self.run_with_heartbeat(held, preparations).await?;
+        if let Err(error) = fenced {
+            return Ok(Err(error));
+        }
+        let mut servers = match servers {
+            Ok(servers) => servers,
+            Err(error) => return Ok(Err(error)),
+        };
+
+        // Only now is it certain that the old primary sends nothing more. If the new primary is
+        // behind, the next check waits for the relay log or elects another replica.
+        if timeout(
+            2 * CATCH_UP_TIMEOUT,
+            servers.has_new_primary_applied_all(snapshot, primary_move),
+        )
+        .await
+            != Ok(Some(true))
+        {
+            let pod = snapshot.pod_name(primary_move.to);
+            return Ok(Err(ChangeFailure::Busy(format!(
+                "{pod} has not yet applied everything that the replicas have received"
+            ))));
+        }
+
+        // Move the clients first: if the old primary starts again now, they do not reach it.
+        let services = match primary_move.services_to_repoint(snapshot) {
+            Ok(services) => services,
+            Err(why) => return Ok(Err(ChangeFailure::OutcomeUnknown(why))),
+        };
+        if let Err(error) = executor
+            .repoint_services(
+                snapshot,
+                &services,
+                primary_move.role_label.as_ref(),
+                (primary_move.from, primary_move.to),
+                false,
+            )
+            .await
+        {
+            return Ok(Err(error));
+        }
+
+        if let Some(Operation {
+            task: Task::Switchover(switchover),
+            ..
+        }) = &mut held.journal.current
+        {
+            // This is saved with the next write to the journal.
+            switchover.record_kept_source(kept_source.is_ok());
+        }
+
+        if self
+            .record_and_promote(held, &mut servers, plan, report_progress)
+            .await?
+        {
+            // The next check shows which servers do not replicate yet.
+            let _ = timeout(CATCH_UP_TIMEOUT, servers.repoint_replicas()).await;
+            servers
+                .connections
+                .into_values()
+                .for_each(SqlConnection::close);
+        }
+        Ok(Ok(ActionResults::default()))
+    }
+
+    /// Promotes the new primary, and returns whether it accepts writes now. The journal is written
+    /// first, which makes the operation irreversible.
+    async fn record_and_promote(
+        &self,
+        held: &mut JournalHandle<'_>,
+        servers: &mut SwitchConnections,
+        plan: &Plan,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<bool, OperationEnd> {
+        let steps = steps_up_to_promotion(plan);
+        let at = held.now();
+        held.write(|journal| {
+            steps
+                .iter()
+                .for_each(|step| record_step_start(journal, step, at));
+        })
+        .await
+        .map_err(end_for_journal_error)?;
+        // If the process was suspended since the write, another client may have taken over (safety
+        // E1).
+        if held.time_since_write() > self.pace.silence / 2 || !servers.promote().await {
+            return Ok(false);
+        }
+
+        let total = held
+            .journal
+            .current
+            .as_ref()
+            .map_or(0, |operation| operation.confirmed_plan.steps.len())
+            .max(plan.steps.len());
+        for (index, step) in steps.iter().enumerate() {
+            report_progress(&OperationEvent::StepStarted {
+                number: total + 2 - plan.steps.len() + index,
+                total,
+                step,
+            });
+        }
+        Ok(true)
+    }
+}
+
+/// The steps from the second one up to and including the promotion.
+fn steps_up_to_promotion(plan: &Plan) -> Vec<Step> {
+    let promotion_index = plan
+        .steps
+        .iter()
+        .position(|step| matches!(step.action, Action::PromoteReplica { .. }))
+        .unwrap_or_default();
+    plan.steps
+        .iter()
+        .take(promotion_index + 1)
+        .skip(1)
+        .cloned()
+        .collect()
+}
+
+impl SwitchConnections {
+    /// Opens a connection to each server that `is_selected` accepts.
+    async fn open(
+        executor: &StepExecutor<'_>,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+        login_check: LoginCheck,
+        is_selected: impl Fn(Ordinal) -> bool,
+    ) -> Result<Self, ChangeFailure> {
+        let old_primary = primary_move.from;
+        let new_primary = primary_move.to;
+        let ordinals = snapshot
+            .expected_members()
+            .map(|(ordinal, _)| ordinal)
+            .filter(|ordinal| is_selected(*ordinal));
+        let openings = ordinals.map(async |ordinal| {
+            let prepare_statements = async {
+                if primary_move.is_future_replica(ordinal) {
+                    let services = &primary_move.services;
+                    executor
+                        .change_source_statements(
+                            snapshot,
+                            (ordinal, new_primary),
+                            services,
+                            login_check,
+                        )
+                        .await
+                        .map(Some)
+                } else {
+                    Ok(None)
+                }
+            };
+            let (connection, statements) = tokio::try_join!(
+                executor.connect_to_channel(snapshot, ordinal),
+                prepare_statements
+            )?;
+            Ok::<_, ChangeFailure>((ordinal, connection, statements))
+        });
+
+        let mut connections = BTreeMap::new();
+        let mut repoint_statements = BTreeMap::new();
+        for (ordinal, connection, statements) in try_join_all(openings).await? {
+            connections.insert(ordinal, connection);
+            repoint_statements.extend(statements.map(|statements| (ordinal, statements)));
+        }
+
+        Ok(Self {
+            old_primary,
+            new_primary,
+            semi_sync: primary_move.semi_sync,
+            connections,
+            repoint_statements,
+        })
+    }
+
+    async fn execute_statements(
+        &mut self,
+        ordinal: Ordinal,
+        statements: &[impl AsRef<str>],
+    ) -> Result<(), ChangeFailure> {
+        let no_connection = || ChangeFailure::OutcomeUnknown("there is no connection".to_owned());
+        let connection = self
+            .connections
+            .get_mut(&ordinal)
+            .ok_or_else(no_connection)?;
+        for statement in statements {
+            connection.execute(statement.as_ref()).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a statement on the old primary would block every write. The switchover then waits,
+    /// and clients can still write.
+    async fn ensure_no_blocking_statements(
+        &mut self,
+        snapshot: &Snapshot,
+    ) -> Result<(), ChangeFailure> {
+        let pod = snapshot.pod_name(self.old_primary);
+        let Some(connection) = self.connections.get_mut(&self.old_primary) else {
+            return Ok(());
+        };
+        match describe_long_statements(connection, &pod).await? {
+            statements if statements.is_empty() => Ok(()),
+            statements => Err(ChangeFailure::Busy(statements.join("; "))),
+        }
+    }
+
+    /// Makes the old primary read-only. Clients that could still write there are disconnected, so
+    /// that they reconnect to the new primary.
+    async fn make_old_primary_read_only(&mut self) -> Result<(), ChangeFailure> {
+        let old = self.old_primary;
+        let making_read_only = async {
+            self.execute_statements(old, &[SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"])
+                .await?;
+            let Some(connection) = self.connections.get_mut(&old) else {
+                return Ok(());
+            };
+            disable_events(connection).await;
+            kill_client_connections(connection).await
+        };
+
+        match timeout(READ_ONLY_DELAY + CATCH_UP_TIMEOUT, making_read_only).await {
+            Ok(result) => result,
+            Err(_) => Err(ChangeFailure::OutcomeUnknown(
+                "no response to `SET GLOBAL read_only = ON`".to_owned(),
+            )),
+        }
+    }
+
+    /// The last transactions in the old primary's binary log. `None`: they are unknown, or the
+    /// server could not continue from there as a replica.
+    async fn old_primary_position(&mut self) -> Option<GtidList> {
+        let rows = self
+            .connections
+            .get_mut(&self.old_primary)?
+            .execute(GTID_POSITION_QUERY)
+            .await
+            .ok()?;
+        let [logged, current] = rows.first()?.as_slice() else {
+            return None;
+        };
+
+        let parse_gtids = |value: &Option<String>| {
+            value
+                .as_deref()
+                .unwrap_or_default()
+                .parse::<GtidList>()
+                .ok()
+        };
+        let logged = parse_gtids(logged)?;
+        let current = parse_gtids(current)?;
+
+        // An empty position would be reached at once.
+        (!logged.is_empty() && logged.matches_in_own_domains(&current)).then_some(logged)
+    }
+
+    /// Waits until the other servers have applied everything, then points the Services and all
+    /// servers, including the old primary, to the new primary. Returns whether all of that
+    /// succeeded.
+    async fn catch_up_and_repoint(
+        &mut self,
+        executor: &StepExecutor<'_>,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+    ) -> bool {
+        let Some(final_position) = self.old_primary_position().await else {
+            return false;
+        };
+        let wait_query = format!(
+            "SELECT MASTER_GTID_WAIT('{final_position}', {})",
+            CATCH_UP_TIMEOUT.as_secs()
+        );
+        if !self
+            .all_servers_return(
+                |ordinal| primary_move.must_catch_up(snapshot, ordinal),
+                &wait_query,
+                "0",
+            )
+            .await
+        {
+            return false;
+        }
+
+        let repointing_services = executor.repoint_services(
+            snapshot,
+            &primary_move.services,
+            primary_move.role_label.as_ref(),
+            (primary_move.from, primary_move.to),
+            false,
+        );
+        let is_repointed = if self
+            .repoint_statements
+            .values()
+            .any(ChangeSourceStatements::needs_repointed_service)
+        {
+            repointing_services.await.is_ok() && self.repoint_replicas().await.is_ok()
+        } else {
+            tokio::try_join!(self.repoint_replicas(), repointing_services).is_ok()
+        };
+        if !is_repointed {
+            return false;
+        }
+
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        while !self
+            .all_servers_return(
+                |ordinal| primary_move.is_future_replica(ordinal),
+                SLAVE_RUNNING_QUERY,
+                "ON",
+            )
+            .await
+        {
+            if Instant::now() >= deadline {
+                return false;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+
+        // Some accounts can write on a read-only server, so make sure that the position has not
+        // moved.
+        self.old_primary_position().await == Some(final_position)
+    }
+
+    /// The current replication state of a server.
+    async fn read_channel(&mut self, ordinal: Ordinal) -> Option<ReplicationChannel> {
+        relay_log::read_channel_status(self.connections.get_mut(&ordinal)?)
+            .await
+            .ok()
+    }
+
+    /// Whether no replica has received more than the new primary, except for accepted losses.
+    /// `None`: a server did not respond.
+    async fn is_new_primary_most_advanced(
+        &mut self,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+    ) -> Option<bool> {
+        let position = self
+            .read_channel(self.new_primary)
+            .await?
+            .gtid_io_pos
+            .max_per_domain(
+                &responding_server(snapshot, self.new_primary)?
+                    .gtid
+                    .slave_pos,
+            );
+        let is_compared = |ordinal: &Ordinal| {
+            *ordinal != primary_move.to
+                && !primary_move.forfeited_replicas.contains(ordinal)
+                && upstream_channel(snapshot, *ordinal).is_some()
+        };
+
+        let replicas: Vec<Ordinal> = self
+            .connections
+            .keys()
+            .copied()
+            .filter(is_compared)
+            .collect();
+        for ordinal in replicas {
+            let replica = responding_server(snapshot, ordinal)?;
+            let received = self.read_channel(ordinal).await?.gtid_io_pos;
+            if !transactions_beyond(replica, &received, &position).is_empty() {
+                return Some(false);
+            }
+        }
+
+        Some(true)
+    }
+
+    /// Whether the new primary has applied everything that any replica has received. `None`: a
+    /// server did not respond.
+    async fn has_new_primary_applied_all(
+        &mut self,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+    ) -> Option<bool> {
+        Some(
+            self.is_new_primary_most_advanced(snapshot, primary_move)
+                .await?
+                && relay_log::apply_relay_log(self.connections.get_mut(&self.new_primary)?)
+                    .await
+                    .ok()?,
+        )
+    }
+
+    /// Makes all other servers replicate from the new primary.
+    async fn repoint_replicas(&mut self) -> Result<(), ChangeFailure> {
+        let repoint_statements = &self.repoint_statements;
+        let repointings = self
+            .connections
+            .iter_mut()
+            .filter_map(|(ordinal, connection)| {
+                let statements = repoint_statements.get(ordinal)?;
+                Some(statements.execute(connection))
+            });
+        try_join_all(repointings).await.map(drop)
+    }
+
+    /// Whether `statement` returns `expected` on every server that `is_selected` accepts.
+    async fn all_servers_return(
+        &mut self,
+        is_selected: impl Fn(Ordinal) -> bool,
+        statement: &str,
+        expected: &str,
+    ) -> bool {
+        let selected = self
+            .connections
+            .iter_mut()
+            .filter(|(ordinal, _)| is_selected(**ordinal));
+        let answers = join_all(selected.map(|(_, connection)| connection.execute(statement))).await;
+
+        answers.into_iter().all(|rows| {
+            rows.is_ok_and(|rows| {
+                rows.first()
+                    .and_then(|row| row.first()?.as_deref())
+                    .is_some_and(|value| value == expected)
+            })
+        })
+    }
+
+    /// Promotes the new primary. Returns whether it accepts writes now.
+    async fn promote(&mut self) -> bool {
+        matches!(
+            timeout(
+                CATCH_UP_TIMEOUT,
+                self.execute_statements(self.new_primary, &promotion_statements(self.semi_sync))
+            )
+            .await,
+            Ok(Ok(()))
+        )
+    }
+
+    /// Closes the client connections to the old primary, which would otherwise stay on a read-only
+    /// server. This is repeated, because some clients reconnect to it until every node knows the
+    /// new endpoint of the Service.
+    async fn disconnect_old_clients(mut self) {
+        for round in 0..DISCONNECT_ROUNDS {
+            if round > 0 {
+                sleep(DISCONNECT_INTERVAL).await;
+            }
+            if let Some(connection) = self.connections.get_mut(&self.old_primary) {
+                let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(connection)).await;
+            }
+        }
+        self.connections
+            .into_values()
+            .for_each(SqlConnection::close);
+    }
+}

@@ -1,0 +1,604 @@
+//! Changes the source of replicas when another server becomes the primary of a StatefulSet without
+//! an operator.
+
+use std::time::{Duration, Instant};
+
+use futures::future::{join_all, try_join_all};
+
+use crate::api::sql::connection::RESET_SQL_MODE;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWait};
+use crate::decide::operation::primary::primary_move::logins::FailedReplicaLogin;
+use crate::decide::operation::primary::primary_move::{
+    inherited_semi_sync, single_pod_services, source_host_name,
+};
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::replica::IoThreadState;
+use crate::model::replica_login::LoginError;
+use crate::model::replication_source::upstream_channel;
+use crate::model::snapshot::Snapshot;
+use crate::model::sql::quote_string;
+
+use super::events::disable_events;
+use super::executor::StepExecutor;
+use super::in_pod::{self, DONE_LINE, run_script};
+use super::relay_log;
+use super::server::{SqlConnection, execute_idempotent, with_statements_timeout};
+use super::source_host::{PlannedLogin, SourceHost};
+
+/// Shell functions that print (`follows`) and save (`keep`) the replication source of a server.
+pub(super) const MASTER_INFO_SCRIPT: &str = include_str!("follow.sh");
+/// The time limit for reading or writing `master.info`.
+pub(super) const MASTER_INFO_TIMEOUT: Duration = Duration::from_secs(20);
+/// Sets the position from which a former primary replicates to the last transaction that it has
+/// written or applied.
+const SET_SLAVE_POS_SQL: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
+/// Makes a former primary a semi-sync replica. It would otherwise wait for a replica of its own
+/// after each transaction that it applies.
+const SEMI_SYNC_REPLICA_SQL: &str =
+    "SET GLOBAL rpl_semi_sync_master_enabled = OFF, GLOBAL rpl_semi_sync_slave_enabled = ON";
+
+/// The TLS options of the client, with their lines in `master.info`.
+const TLS_CLIENT_OPTIONS: [(&str, usize); 3] = [("cert", 11), ("cipher", 12), ("key", 13)];
+const TLS_CA_OPTIONS: [(&str, usize); 2] = [("ca", 9), ("capath", 10)];
+/// How long a node may take to route a Service to its new endpoint.
+const SERVICE_ROUTING_TIMEOUT: Duration = Duration::from_secs(3);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The content of a server's `master.info`: its replication source and account. It contains the
+/// password, so it is never shown or logged.
+pub(super) struct MasterInfo(Vec<u8>);
+
+impl MasterInfo {
+    pub(super) fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    fn line(&self, index: usize) -> Option<&str> {
+        std::str::from_utf8(&self.0).ok()?.lines().nth(index)
+    }
+
+    /// Host and port of the source.
+    pub(super) fn host_and_port(&self) -> Option<(&str, u16)> {
+        Some((self.line(3)?, self.line(6)?.parse().ok()?))
+    }
+
+    fn verifies_certificate(&self) -> bool {
+        self.line(8) == Some("1") && self.line(14) == Some("1")
+    }
+
+    /// The options and the password with which the client logs in to `host` as the replica would.
+    /// Without `verify`, it accepts any certificate.
+    pub(super) fn client_options(&self, host: &str, verify: bool) -> Option<(Vec<String>, &str)> {
+        let (_, port) = self.host_and_port()?;
+        let mut options: Vec<String> = [
+            "--protocol=tcp",
+            "--connect-timeout=3",
+            "--batch",
+            "--skip-column-names",
+        ]
+        .map(str::to_owned)
+        .into();
+        options.extend([
+            format!("--host={host}"),
+            format!("--port={port}"),
+            format!("--user={}", self.line(4)?),
+        ]);
+
+        // With a CA, some clients verify the certificate whatever the other options say.
+        let (tls_flags, files) = if self.line(8) != Some("1") {
+            (["--skip-ssl", "--skip-ssl-verify-server-cert"], Vec::new())
+        } else if verify && self.verifies_certificate() {
+            (
+                ["--ssl", "--ssl-verify-server-cert"],
+                [&TLS_CLIENT_OPTIONS[..], &TLS_CA_OPTIONS].concat(),
+            )
+        } else {
+            (
+                ["--ssl", "--skip-ssl-verify-server-cert"],
+                TLS_CLIENT_OPTIONS.to_vec(),
+            )
+        };
+        options.extend(files.into_iter().filter_map(|(name, index)| {
+            let value = self.line(index).filter(|value| !value.is_empty())?;
+            Some(format!("--ssl-{name}={value}"))
+        }));
+        options.extend(tls_flags.map(str::to_owned));
+        Some((options, self.line(5)?))
+    }
+
+    /// Builds the `CHANGE MASTER TO` statement by which another server replicates from `host` with
+    /// this account.
+    fn change_master_statement(&self, host: &str, port: u16) -> Option<String> {
+        let line = |index: usize| self.line(index).filter(|line| !line.is_empty());
+        let number =
+            |index| line(index).filter(|value| value.bytes().all(|byte| byte.is_ascii_digit()));
+        let mut options = vec![
+            format!("MASTER_HOST={}", quote_string(host)),
+            format!("MASTER_PORT={port}"),
+            format!("MASTER_USER={}", quote_string(line(4)?)),
+            format!("MASTER_PASSWORD={}", quote_string(self.line(5)?)),
+        ];
+
+        // The line numbers are those of `flush_master_info` in sql/rpl_mi.cc; seen on 10.11.
+        let numbers = [
+            ("MASTER_CONNECT_RETRY", 7),
+            ("MASTER_SSL", 8),
+            ("MASTER_SSL_VERIFY_SERVER_CERT", 14),
+        ];
+        options.extend(
+            numbers
+                .iter()
+                .filter_map(|(name, index)| Some(format!("{name}={}", number(*index)?))),
+        );
+
+        let files = [
+            ("CA", 9),
+            ("CAPATH", 10),
+            ("CERT", 11),
+            ("CIPHER", 12),
+            ("KEY", 13),
+        ];
+        options.extend(files.iter().filter_map(|(name, index)| {
+            Some(format!("MASTER_SSL_{name}={}", quote_string(line(*index)?)))
+        }));
+
+        options.push("MASTER_USE_GTID=slave_pos".to_owned());
+        Some(format!("CHANGE MASTER TO {}", options.join(", ")))
+    }
+}
+
+/// Reads `master.info` by running `script`, which must end with the shell function `follows`, in
+/// the container of a server.
+pub(super) async fn read_master_info(
+    api: &Api,
+    pod: &PodRef,
+    script: &str,
+) -> Result<MasterInfo, ChangeFailure> {
+    let result = run_script(api, pod, script.as_bytes(), MASTER_INFO_TIMEOUT).await;
+    let stdout =
+        result.map_err(|error| ChangeFailure::Rejected(error.into_why(&pod.name).to_string()))?;
+
+    let end_marker = format!("\n{DONE_LINE}\n");
+    let file = stdout
+        .strip_suffix(end_marker.as_bytes())
+        .filter(|file| !file.is_empty());
+    let file = file.ok_or_else(|| {
+        ChangeFailure::OutcomeUnknown(format!(
+            "{} did not report its replication source",
+            pod.name
+        ))
+    })?;
+    Ok(MasterInfo(file.to_vec()))
+}
+
+/// The statements that make a server replicate from another one.
+pub(super) struct ChangeSourceStatements {
+    pod: String,
+    statements: Vec<String>,
+    /// Whether one of the statements contains the password of the replication account.
+    has_password: bool,
+    /// The server id of the source, if the host is a Service that does not lead to it yet.
+    awaited_server_id: Option<u32>,
+}
+
+/// Whether the login of a replica to its new source must succeed before the source is changed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LoginCheck {
+    /// Clients can still write, so a login that fails ends the switchover.
+    Required,
+    /// There is no primary to return to: if no name works, the usual one is set, and `status`
+    /// shows the error. Only a certificate can make one name work and another fail.
+    BestEffort,
+}
+
+impl ChangeSourceStatements {
+    pub(super) async fn execute(
+        &self,
+        connection: &mut SqlConnection,
+    ) -> Result<(), ChangeFailure> {
+        for statement in &self.statements {
+            connection
+                .execute(statement)
+                .await
+                .map_err(|failure| self.redact_password(failure))?;
+        }
+
+        match self.awaited_server_id {
+            Some(server_id) => self.reconnect_until(connection, server_id).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Whether the Services must be repointed before these statements run.
+    pub(super) const fn needs_repointed_service(&self) -> bool {
+        self.awaited_server_id.is_some()
+    }
+
+    /// Restarts the IO thread until the Service leads it to the server with this id.
+    async fn reconnect_until(
+        &self,
+        connection: &mut SqlConnection,
+        server_id: u32,
+    ) -> Result<(), ChangeFailure> {
+        let deadline = Instant::now() + SERVICE_ROUTING_TIMEOUT;
+        while Instant::now() < deadline {
+            tokio::time::sleep(RECONNECT_PAUSE).await;
+            let channel = relay_log::read_channel_status(connection).await?;
+            let is_connected = channel.io_thread == IoThreadState::Yes;
+            if is_connected && channel.source_server_id == server_id {
+                return Ok(());
+            }
+            if is_connected || channel.io_error.is_some() {
+                connection.execute("STOP SLAVE IO_THREAD").await?;
+                connection.execute("START SLAVE IO_THREAD").await?;
+            }
+        }
+
+        Err(ChangeFailure::OutcomeUnknown(format!(
+            "the Service does not lead {} to its new source yet",
+            self.pod
+        )))
+    }
+
+    /// Replaces the text of an error, which may quote the statement and its password, by the error
+    /// code.
+    fn redact_password(&self, failure: ChangeFailure) -> ChangeFailure {
+        match failure {
+            ChangeFailure::Rejected(message) if self.has_password => {
+                let code = message.split(' ').next().unwrap_or_default();
+                ChangeFailure::Rejected(format!(
+                    "the server of {} rejected the change (error {code})",
+                    self.pod
+                ))
+            }
+            other => other,
+        }
+    }
+}
+
+impl StepExecutor<'_> {
+    /// Makes all `ordinals` replicate from `source`, at the same time.
+    pub(super) async fn repoint_replicas(
+        &self,
+        snapshot: &Snapshot,
+        ordinals: &[Ordinal],
+        source: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let changes = ordinals
+            .iter()
+            .map(|ordinal| self.repoint_replica(snapshot, *ordinal, source));
+        try_join_all(changes).await.map(drop)
+    }
+
+    async fn repoint_replica(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        source: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let services = single_pod_services(snapshot)
+            .unwrap_or_default()
+            .remove(&source)
+            .unwrap_or_default();
+        let statements = self
+            .change_source_statements(
+                snapshot,
+                (ordinal, source),
+                &services,
+                LoginCheck::BestEffort,
+            )
+            .await?;
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+
+        with_statements_timeout(async {
+            let mut connection = SqlConnection::open(self.api, &pod).await?;
+            // A former primary that comes back still runs its events.
+            disable_events(&mut connection).await;
+            statements.execute(&mut connection).await?;
+            connection.close();
+            Ok(())
+        })
+        .await
+    }
+
+    /// Builds the statements that make the server of `ordinal` replicate from `source`. `services`
+    /// select the source, or will do so before the statements run.
+    pub(super) async fn change_source_statements(
+        &self,
+        snapshot: &Snapshot,
+        (ordinal, source): (Ordinal, Ordinal),
+        services: &[String],
+        check: LoginCheck,
+    ) -> Result<ChangeSourceStatements, ChangeFailure> {
+        let pod = snapshot.pod_name(ordinal);
+        let owner = account_owner(snapshot, ordinal, source);
+        let account = read_account(self.api, snapshot, owner).await;
+
+        let found = match &account {
+            Ok(account) if check == LoginCheck::Required || account.verifies_certificate() => {
+                let login = PlannedLogin {
+                    api: self.api,
+                    snapshot,
+                    replica: ordinal,
+                    source,
+                    account,
+                };
+                match login.find_host(services).await {
+                    Err(failed) if check == LoginCheck::Required => {
+                        return Err(ChangeFailure::NotRun(failed.describe(snapshot)));
+                    }
+                    found => found.ok(),
+                }
+            }
+            Err(failure) if check == LoginCheck::Required => return Err(failure.clone()),
+            _ => None,
+        };
+        let awaited_server_id = responding_server(snapshot, source)
+            .map(|server| server.server_id)
+            .filter(|_| {
+                found
+                    .as_ref()
+                    .is_some_and(|host| host.needs_repointed_service)
+            });
+        let host = |current_host: &str| match &found {
+            Some(SourceHost { name, .. }) => Ok(name.clone()),
+            None => host_name_of_source(snapshot, current_host, source),
+        };
+
+        let mut statements = select_channel_statements(snapshot, owner);
+        if let Some(channel) = upstream_channel(snapshot, ordinal) {
+            let host = quote_string(&host(&channel.source_host)?);
+            statements.push("STOP SLAVE".to_owned());
+            statements.push(format!(
+                "CHANGE MASTER TO MASTER_HOST={host}, MASTER_USE_GTID=slave_pos"
+            ));
+        } else {
+            let account = account.map_err(|failure| {
+                explain_unknown_account(&pod, &snapshot.pod_name(source), failure)
+            })?;
+            let unreadable = || unreadable_master_info(&snapshot.pod_name(owner));
+            let (current_host, port) = account.host_and_port().ok_or_else(unreadable)?;
+            if inherited_semi_sync(snapshot, ordinal, source).is_some() {
+                statements.push(SEMI_SYNC_REPLICA_SQL.to_owned());
+            }
+            statements.push(SET_SLAVE_POS_SQL.to_owned());
+            statements.push(
+                account
+                    .change_master_statement(&host(current_host)?, port)
+                    .ok_or_else(unreadable)?,
+            );
+        }
+        statements.push("START SLAVE".to_owned());
+
+        Ok(ChangeSourceStatements {
+            pod,
+            statements,
+            has_password: upstream_channel(snapshot, ordinal).is_none(),
+            awaited_server_id,
+        })
+    }
+
+    pub(super) async fn promote_server(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        semi_sync: Option<SemiSyncWait>,
+    ) -> Result<(), ChangeFailure> {
+        execute_idempotent(
+            self.api,
+            &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
+            &[
+                select_channel_statements(snapshot, ordinal),
+                promotion_statements(semi_sync),
+            ]
+            .concat(),
+        )
+        .await
+    }
+
+    /// Makes a server that is about to be promoted keep its replication source in a file.
+    pub(super) async fn save_master_info(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let result = run_script(
+            self.api,
+            &pod,
+            master_info_script(self.api, snapshot, ordinal, "keep")?.as_bytes(),
+            MASTER_INFO_TIMEOUT,
+        )
+        .await;
+        result
+            .map(drop)
+            .map_err(|error| error.into_change_failure(&format!("master.info of {}", pod.name)))
+    }
+
+    /// Fails if the replication account of `ordinal` cannot be read. This is checked before any
+    /// client has to wait.
+    pub(super) async fn ensure_account_readable(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let master_info = read_account(self.api, snapshot, ordinal).await?;
+        master_info
+            .change_master_statement("", 0)
+            .map(drop)
+            .ok_or_else(|| unreadable_master_info(&snapshot.pod_name(ordinal)))
+    }
+}
+
+/// Tries the login of every future replica to the new primary, and returns those that fail.
+pub(super) async fn find_failed_logins(
+    api: &Api,
+    snapshot: &Snapshot,
+    primary_move: &PrimaryMove,
+) -> Vec<FailedReplicaLogin> {
+    let source = primary_move.to;
+    let try_login = async |replica: Ordinal| {
+        let account = read_account(api, snapshot, account_owner(snapshot, replica, source)).await;
+        let account = &account.map_err(|failure| FailedReplicaLogin {
+            replica,
+            host: snapshot.pod_name(source),
+            error: LoginError::Unknown(Why::from(failure).to_string()),
+        })?;
+        let login = PlannedLogin {
+            api,
+            snapshot,
+            replica,
+            source,
+            account,
+        };
+        login.find_host(&primary_move.services).await
+    };
+
+    let logins = join_all(
+        primary_move
+            .future_replicas(snapshot)
+            .into_iter()
+            .map(try_login),
+    )
+    .await;
+    logins.into_iter().filter_map(Result::err).collect()
+}
+
+/// The server whose replication account `replica` will use: its own, else that of the source, else
+/// that of another replica. A source that was promoted may have kept it in a file.
+fn account_owner(snapshot: &Snapshot, replica: Ordinal, source: Ordinal) -> Ordinal {
+    let others = snapshot.expected_members().map(|(other, _)| other);
+    [replica, source]
+        .into_iter()
+        .chain(others)
+        .find(|other| upstream_channel(snapshot, *other).is_some())
+        .unwrap_or(source)
+}
+
+async fn read_account(
+    api: &Api,
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<MasterInfo, ChangeFailure> {
+    let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+    read_master_info(
+        api,
+        &pod,
+        &master_info_script(api, snapshot, ordinal, "follows")?,
+    )
+    .await
+}
+
+/// Builds a script from [`MASTER_INFO_SCRIPT`] that ends by calling `function`.
+fn master_info_script(
+    api: &Api,
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    function: &str,
+) -> Result<String, ChangeFailure> {
+    let files = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.files.known().ok());
+    let datadir = files.map(|disk| disk.datadir.as_str());
+    let datadir = datadir.ok_or_else(|| {
+        ChangeFailure::OutcomeUnknown(format!(
+            "the data directory of {} is unknown now",
+            snapshot.pod_name(ordinal)
+        ))
+    })?;
+
+    Ok(in_pod::build_sql_script(
+        api,
+        &[
+            ("home", datadir),
+            ("source_file", &master_info_file_name(snapshot, ordinal)),
+        ],
+        &[MASTER_INFO_SCRIPT],
+        function,
+    ))
+}
+
+fn unreadable_master_info(pod: &str) -> ChangeFailure {
+    ChangeFailure::Rejected(format!("master.info of {pod} cannot be read"))
+}
+
+/// The statements that select the replication channel by which `replica` follows this cluster, for
+/// the rest of the session.
+pub(super) fn select_channel_statements(snapshot: &Snapshot, replica: Ordinal) -> Vec<String> {
+    let mut statements = vec![RESET_SQL_MODE.to_owned()];
+    if let Some(channel) =
+        upstream_channel(snapshot, replica).filter(|channel| !channel.name.is_empty())
+    {
+        statements.push(format!(
+            "SET SESSION default_master_connection = {}",
+            quote_string(&channel.name)
+        ));
+    }
+    statements
+}
+
+/// The statements that end the replication of a server that has every transaction, and make it
+/// writable. They must follow [`select_channel_statements`].
+pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWait>) -> Vec<String> {
+    let semi_sync = semi_sync.map(|SemiSyncWait { timeout_ms, waits_after_sync }| {
+        let point = if waits_after_sync { "AFTER_SYNC" } else { "AFTER_COMMIT" };
+        format!(
+            "SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = {timeout_ms}, \
+             GLOBAL rpl_semi_sync_master_enabled = ON"
+        )
+    });
+    let mut statements = vec!["STOP SLAVE".to_owned(), "RESET SLAVE ALL".to_owned()];
+    statements.extend(semi_sync);
+    statements.push("SET GLOBAL read_only = OFF".to_owned());
+    statements
+}
+
+/// The name of the `master.info` file of a server. The name of the channel is encoded like a table
+/// name.
+pub(super) fn master_info_file_name(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+    let channel = upstream_channel(snapshot, ordinal).map_or("", |channel| &channel.name);
+    let encoded = |letter: char| {
+        if letter.is_ascii_alphanumeric() || letter == '_' {
+            letter.to_string()
+        } else {
+            format!("@{:04x}", u32::from(letter))
+        }
+    };
+
+    let name: String = channel.to_lowercase().chars().map(encoded).collect();
+    if name.is_empty() {
+        "master.info".to_owned()
+    } else {
+        format!("master-{name}.info")
+    }
+}
+
+fn host_name_of_source(
+    snapshot: &Snapshot,
+    host: &str,
+    source: Ordinal,
+) -> Result<String, ChangeFailure> {
+    source_host_name(snapshot, host, source).ok_or_else(|| {
+        ChangeFailure::Rejected(format!(
+            "{host} is not the name of a pod of the StatefulSet"
+        ))
+    })
+}
+
+/// Adds advice to the failure that no server knows the replication account.
+fn explain_unknown_account(pod: &str, source: &str, failure: ChangeFailure) -> ChangeFailure {
+    match failure {
+        ChangeFailure::Rejected(message) => ChangeFailure::Rejected(format!(
+            "the replication account is not known ({message}): run `CHANGE MASTER TO` on {pod} yourself, with {source} as MASTER_HOST"
+        )),
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,58 @@
+//! Makes a backup readable for a temporary server. A backup in a bucket is copied to this machine
+//! first.
+
+use std::path::Path;
+
+use crate::failure::{Failure, FailureKind};
+use crate::model::backup::place::BackupLocation;
+use crate::output::Printer;
+
+use super::storages::{LocalBackup, StorageOpener};
+
+/// A backup that a temporary server can read: on a volume that a helper pod can mount, or in a
+/// local file. A local copy is deleted when this is dropped.
+pub(in crate::commands) struct AccessibleBackup {
+    pub readable_place: BackupLocation,
+    /// Where the backup is stored permanently.
+    pub original_place: BackupLocation,
+    local: Option<LocalBackup>,
+}
+
+impl AccessibleBackup {
+    /// Returns the name of the cluster that was backed up, if it is known already.
+    pub(super) fn origin_cluster_name(&self) -> Option<&str> {
+        let backup = self.local.as_ref()?.description.as_ref()?;
+        Some(&backup.origin.as_ref()?.name)
+    }
+
+    /// Makes a backup accessible: one in a bucket is copied to the current folder, and a local one
+    /// is verified.
+    pub(in crate::commands) async fn prepare(
+        place: &BackupLocation,
+        storages: &StorageOpener<'_>,
+        printer: &mut Printer,
+    ) -> Result<Self, Failure> {
+        let place = &storages.resolve_backup(place).await?;
+        if matches!(place, BackupLocation::Pvc(_) | BackupLocation::Snapshot(_)) {
+            return Ok(Self {
+                readable_place: place.clone(),
+                original_place: place.clone(),
+                local: None,
+            });
+        }
+
+        let local = storages
+            .fetch_local_backup(place, Path::new(""), printer)
+            .await?;
+        Ok(Self {
+            readable_place: BackupLocation::Local(local.path.clone()),
+            original_place: place.clone(),
+            local: Some(local),
+        })
+    }
+}
+
+pub(super) fn unusable_backup_failure(reason: String) -> Failure {
+    Failure::new(FailureKind::Other, reason)
+        .hint("if this repeats, do not rely on this backup: make a new one")
+}

@@ -1,0 +1,286 @@
+//! The cluster that a backup command works on, whose pod template is used for helper pods.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::api::Api;
+use crate::api::connect::connect;
+use crate::api::objects::get_stateful_set;
+use crate::api::secret::with_password_from_secret;
+use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
+use crate::carry_out::journal::record_backup;
+use crate::carry_out::prepare::read_stateful_set_json;
+use crate::cli::CommandLine;
+use crate::cli::backup::HelperPodArgs;
+use crate::commands::cluster::select_target_to_change;
+use crate::decide::helper::{
+    Helper, HelperBuilder, TemporaryServerVolume, clone_claim_spec, requested_claim_size,
+};
+use crate::failure::{Failure, FailureKind};
+use crate::model::backup::place::BackupLocation;
+use crate::model::backup::{BackupDescription, LastBackup};
+use crate::model::fact::Why;
+use crate::model::kubernetes::{Pod, StatefulSet};
+use crate::model::names::{Ordinal, Target};
+use crate::model::snapshot::Snapshot;
+use crate::model::target_name::TargetName;
+use crate::observe::{self, ObserveOptions};
+use crate::process::Process;
+
+use super::helper_pod::{helper_name_suffix, with_helper_pod};
+
+/// A connection to one cluster, with the StatefulSet whose pod template is used for helper pods.
+pub(in crate::commands) struct ClusterHandle<'a> {
+    pub api: Api,
+    pub target: Target,
+    pub process: &'a Process,
+    stateful_set: StatefulSet,
+    /// The complete StatefulSet, as the API server returned it.
+    stateful_set_json: Value,
+}
+
+impl<'a> ClusterHandle<'a> {
+    /// Connects, and finds the cluster. `origin_name` is the cluster that a backup was made of,
+    /// which is preferred if the user has named none.
+    pub(in crate::commands) async fn find(
+        request: &CommandLine,
+        requested_name: Option<&TargetName>,
+        origin_name: Option<&str>,
+        process: &'a Process,
+    ) -> Result<Self, Failure> {
+        let api = connect_to_api(request, process).await?;
+        let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+
+        let target = match (requested_name, origin_name) {
+            (None, Some(name)) if get_stateful_set(&api, api.namespace(), name).await.is_ok() => {
+                Target {
+                    namespace: api.namespace().to_owned(),
+                    name: name.to_owned(),
+                }
+            }
+            (requested_name, _) => {
+                select_target_to_change(&api, requested_name, false, process.terminal).await?
+            }
+        };
+
+        Self::new(api, target, process).await
+    }
+
+    pub(super) async fn new(
+        api: Api,
+        target: Target,
+        process: &'a Process,
+    ) -> Result<Self, Failure> {
+        let stateful_set = get_stateful_set(&api, &target.namespace, &target.name).await?;
+        let stateful_set_json = read_stateful_set_json(&api, &target).await?;
+        Ok(Self {
+            api,
+            target,
+            process,
+            stateful_set,
+            stateful_set_json,
+        })
+    }
+
+    fn helper_template(&self) -> HelperBuilder<'_> {
+        HelperBuilder {
+            set: &self.stateful_set,
+            pod_template: &self.stateful_set_json["spec"]["template"],
+        }
+    }
+
+    /// Builds a helper that mounts a PVC with backups.
+    pub(in crate::commands) fn pvc_helper(
+        &self,
+        claim: &str,
+        is_writable: bool,
+    ) -> Result<Helper, String> {
+        self.helper_template().backup_storage_helper(
+            &helper_name_suffix(self.process),
+            claim,
+            is_writable,
+        )
+    }
+
+    /// Builds a helper in which a temporary server runs on a backup.
+    pub(super) async fn temporary_server_helper(
+        &self,
+        place: &BackupLocation,
+        backup: &BackupDescription,
+        image: Option<&str>,
+    ) -> Result<Helper, String> {
+        let volume_snapshot = if let BackupLocation::Snapshot(name) = place {
+            Some((name.as_str(), backup.file.size_bytes))
+        } else {
+            None
+        };
+
+        let volume = match self.data_pvc_spec().await {
+            Some(spec) => {
+                TemporaryServerVolume::Ephemeral(clone_claim_spec(&spec, volume_snapshot))
+            }
+            None if volume_snapshot.is_none() => TemporaryServerVolume::NodeDisk,
+            None => {
+                return Err(format!(
+                    "{} has no PVC whose storage class could restore the snapshot",
+                    self.stateful_set.name
+                ));
+            }
+        };
+
+        self.helper_template().temporary_server_helper(
+            &helper_name_suffix(self.process),
+            &volume,
+            if let BackupLocation::Pvc(on_pvc) = place {
+                Some(&on_pvc.claim)
+            } else {
+                None
+            },
+            image,
+        )
+    }
+
+    /// Returns the spec of a member's largest PVC, which holds its data. The PVC may have been
+    /// expanded since it was created from its template.
+    async fn data_pvc_spec(&self) -> Option<Value> {
+        let templates = self.stateful_set_json["spec"]["volumeClaimTemplates"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let mut specs: Vec<Value> = templates.map(|template| template["spec"].clone()).collect();
+
+        let named_claims = self
+            .stateful_set
+            .layout
+            .named_claims
+            .values()
+            .filter(|_| self.stateful_set.claim_templates.is_empty())
+            .cloned();
+        for name in self
+            .stateful_set
+            .claim_names(Ordinal(self.stateful_set.start_ordinal))
+            .chain(named_claims)
+        {
+            let claim = read_object(
+                &self.api,
+                ResourceKind::Claims,
+                &self.target.namespace,
+                &name,
+            )
+            .await;
+            specs.extend(claim.map(|mut claim| claim["spec"].take()));
+        }
+
+        // An empty storage class means that the volume was created by hand, so no new one would be
+        // provisioned.
+        specs
+            .into_iter()
+            .max_by_key(requested_claim_size)
+            .filter(|spec| spec["storageClassName"] != "")
+    }
+
+    /// Reads the description of a backup, without reading the backup itself.
+    pub(in crate::commands) async fn describe_backup(
+        &self,
+        place: &BackupLocation,
+    ) -> Result<BackupDescription, Failure> {
+        self.storage_opener(&HelperPodArgs::default())
+            .describe_backup(place)
+            .await
+    }
+
+    /// Observes the cluster as `status` does, including the record of its last backup.
+    pub(super) async fn observe(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
+        let depth = ObserveOptions {
+            should_exec: true,
+            pod_timeout,
+            clock: self.process.clock,
+        };
+        Box::pin(observe::observe_with_journal(
+            &self.api,
+            &self.target,
+            depth,
+        ))
+        .await
+    }
+
+    /// Observes the cluster, including the start positions of its binary logs.
+    pub(in crate::commands) async fn observe_with_binary_logs(
+        &self,
+        pod_timeout: Duration,
+    ) -> Result<Snapshot, Failure> {
+        let mut snapshot = self.observe(pod_timeout).await?;
+        let depth = ObserveOptions {
+            should_exec: true,
+            pod_timeout,
+            clock: self.process.clock,
+        };
+        Box::pin(observe::add_all_binlog_starts(
+            &self.api,
+            &mut snapshot,
+            depth,
+        ))
+        .await;
+        Ok(snapshot)
+    }
+
+    /// Records a backup of this cluster for `status`.
+    pub(super) async fn record_last_backup(
+        &self,
+        place: &BackupLocation,
+        backup: &BackupDescription,
+    ) -> Result<(), ChangeFailure> {
+        let path = if let BackupLocation::Local(path) = place {
+            std::path::absolute(path).ok()
+        } else {
+            None
+        };
+
+        let last = LastBackup {
+            location: path.map_or_else(|| place.to_string(), |path| path.display().to_string()),
+            local_host: matches!(place, BackupLocation::Local(_)).then(|| self.process.who.clone()),
+            method: backup.method,
+            as_of: backup.as_of(),
+            size_bytes: backup.file.known_size(),
+            description: Some(Box::new(backup.without_databases())),
+        };
+        record_backup(&self.api, &self.target, &self.stateful_set.uid, &last).await
+    }
+
+    /// Runs `work` with the pod of a helper, which is always removed afterwards.
+    pub(in crate::commands) async fn run_in_helper_pod<T, F>(
+        &self,
+        helper: Result<Helper, String>,
+        args: &HelperPodArgs,
+        work: impl FnOnce(Pod) -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let helper = helper.map_err(|why| {
+            Failure::new(
+                FailureKind::Other,
+                format!("no helper pod can be made: {why}"),
+            )
+        })?;
+        with_helper_pod(&self.api, self.process, &[helper], args.timeout, work).await
+    }
+}
+
+pub(super) async fn connect_to_api(
+    request: &CommandLine,
+    process: &Process,
+) -> Result<Api, Failure> {
+    let flags = (&request.connection).into();
+    connect(&flags, &process.env, process.home.as_deref()).await
+}
+
+pub(in crate::commands) fn failure_from_why(why: &Why) -> Failure {
+    let kind = if matches!(why, Why::Forbidden(_)) {
+        FailureKind::Forbidden
+    } else {
+        FailureKind::Other
+    };
+    Failure::new(kind, why.to_string())
+}

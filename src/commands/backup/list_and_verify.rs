@@ -1,0 +1,271 @@
+//! The `backup list` and `backup verify` commands.
+
+use std::time::Instant;
+
+use crate::carry_out::backup::storage::Storage;
+use crate::carry_out::backup::storage::pvc::PvcStorage;
+use crate::carry_out::backup::temporary_server::{TableCheckResult, TemporaryServer};
+use crate::cli::CommandLine;
+use crate::cli::backup::{BackupListArgs, BackupVerifyArgs, HelperPodArgs, VerifyLevel};
+use crate::decide::backup::databases::select_databases;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::backup::place::BackupLocation;
+use crate::model::backup::{BackupContents, BackupCreationMethod, BackupDescription, Database};
+use crate::model::fact::Why;
+use crate::output::Printer;
+use crate::output::backup::{BackupList, StoredBackup, TestRestoreResult};
+use crate::output::transfer::ExpectedSize;
+use crate::process::{Process, run_async};
+
+use super::accessible::{AccessibleBackup, unusable_backup_failure};
+use super::cluster::{ClusterHandle, failure_from_why};
+use super::foreign_dump;
+use super::storages::{StorageAccess, StorageOpener, single_backup_path};
+
+/// Runs `backup list`.
+pub fn run_backup_list(
+    request: &CommandLine,
+    args: &BackupListArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let now = process.clock.now();
+    let folder = args
+        .folder
+        .clone()
+        .unwrap_or_else(|| BackupLocation::Local(".".into()));
+    let storages = StorageOpener::new(request, &args.beside, process);
+    let listing = async {
+        let folder = storages.resolve_folder(&folder).await?;
+        let list = async |storage: &dyn Storage| Ok(storage.list_backups(&folder.path()).await?);
+        let files = storages
+            .with_storage(&folder, StorageAccess::Read, list)
+            .await?;
+        Ok(BackupList::from_files(&folder, files, now))
+    };
+    match run_async(false, listing) {
+        Ok(list) => printer.print_result(&list),
+        Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+/// Runs `backup verify`.
+pub fn run_backup_verify(
+    request: &CommandLine,
+    args: &BackupVerifyArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let checked = match args.level {
+        VerifyLevel::Checksum => run_async(false, verify_checksum(request, args, process, printer)),
+        VerifyLevel::Prepare | VerifyLevel::Start => {
+            run_async(false, verify_by_restoring(request, args, process, printer))
+        }
+    };
+    match checked {
+        Ok(backup) => printer.print_result(&backup),
+        Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+async fn verify_checksum(
+    request: &CommandLine,
+    args: &BackupVerifyArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<StoredBackup, Failure> {
+    let storages = StorageOpener::new(request, &args.beside, process);
+    let place = &storages.resolve_backup(&args.file).await?;
+    let no_checksum_error = || {
+        Failure::new(
+            FailureKind::Unobserved,
+            format!("{place} has no checksum to compare"),
+        )
+        .hint("add --level start")
+    };
+    if matches!(place, BackupLocation::Snapshot(_)) {
+        return Err(no_checksum_error());
+    }
+
+    let path = single_backup_path(place)?;
+    let checking = async |storage: &dyn Storage| {
+        let file = storage.require_file(&path).await?;
+        let mut report_bytes =
+            printer.transfer_progress_reporter(ExpectedSize::About(file.size_bytes));
+        let backup = storage.verify_backup(&path, &mut report_bytes).await?;
+        let is_complete = backup.file.sha256.is_some()
+            || backup.method == BackupCreationMethod::Logical
+                && foreign_dump::check_dump_is_complete(storage, place, &file, report_bytes)
+                    .await?;
+        Ok(is_complete.then(|| StoredBackup::new(place, &backup)))
+    };
+
+    let checked = storages
+        .with_storage(place, StorageAccess::Read, checking)
+        .await?;
+    checked.ok_or_else(no_checksum_error)
+}
+
+async fn verify_by_restoring(
+    request: &CommandLine,
+    args: &BackupVerifyArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<StoredBackup, Failure> {
+    let storages = StorageOpener::new(request, &args.beside, process);
+    let source = AccessibleBackup::prepare(&args.file, &storages, printer).await?;
+    let cluster = ClusterHandle::find(
+        request,
+        args.beside.like.as_ref(),
+        source.origin_cluster_name(),
+        process,
+    )
+    .await?;
+
+    let should_start_server = args.level == VerifyLevel::Start;
+    let validate = |backup: &BackupDescription| match backup.method {
+        method if should_start_server || method == BackupCreationMethod::Physical => Ok(()),
+        _ => Err(Failure::new(
+            FailureKind::Usage,
+            "only a backup of mariadb-backup can be prepared",
+        )
+        .hint("use --level start")),
+    };
+
+    let checking = async |server: &TemporaryServer, backup: &BackupDescription, _: &mut Printer| {
+        if !should_start_server {
+            return Ok(None);
+        }
+
+        let to_failure = |why: Why| unusable_backup_failure(why.to_string());
+        let table_check = server.check_tables().await.map_err(to_failure)?;
+        let actual = server.read_contents().await.map_err(to_failure)?;
+        if let Some(problem) = describe_missing_database(&backup.contents, &actual) {
+            return Err(unusable_backup_failure(problem));
+        }
+        Ok(Some((
+            table_check,
+            select_databases(actual.databases, &[], "the backup")?,
+        )))
+    };
+
+    let (backup, seconds, check_result) = TrialRestore {
+        source: &source,
+        should_start_server,
+        default_database: None,
+        validate: &validate,
+    }
+    .run(&cluster, &args.beside, printer, checking)
+    .await?;
+
+    let report = StoredBackup::new(&args.file, &backup);
+    Ok(match check_result {
+        Some((
+            TableCheckResult {
+                table_count,
+                row_count,
+                position,
+            },
+            databases,
+        )) => StoredBackup {
+            databases,
+            test_restore: Some(TestRestoreResult {
+                seconds,
+                tables: table_count,
+                rows: row_count.to_string(),
+                position,
+            }),
+            ..report
+        },
+        None => StoredBackup {
+            prepared_seconds: Some(seconds),
+            ..report
+        },
+    })
+}
+
+/// A restore of a backup on a temporary server in a helper pod.
+pub(super) struct TrialRestore<'a> {
+    pub source: &'a AccessibleBackup,
+    /// Whether the server is started. Otherwise the backup is only prepared.
+    pub should_start_server: bool,
+    /// The database for a dump that names none.
+    pub default_database: Option<&'a str>,
+    /// Checks that the description of the backup is what the command requires.
+    pub validate: &'a dyn Fn(&BackupDescription) -> Result<(), Failure>,
+}
+
+impl TrialRestore<'_> {
+    /// Restores the backup, and runs `work` with the server. Returns the description, the seconds
+    /// that the restore took, and the result of `work`.
+    pub(super) async fn run<T>(
+        self,
+        cluster: &ClusterHandle<'_>,
+        helper_args: &HelperPodArgs,
+        printer: &mut Printer,
+        work: impl AsyncFnOnce(&TemporaryServer, &BackupDescription, &mut Printer) -> Result<T, Failure>,
+    ) -> Result<(BackupDescription, u64, T), Failure> {
+        let place = &self.source.readable_place;
+        let backup = cluster.describe_backup(place).await?;
+        (self.validate)(&backup)?;
+
+        printer.print_progress(&format!(
+            "starting a helper pod like those of {}",
+            cluster.target.name
+        ));
+        let helper = cluster
+            .temporary_server_helper(place, &backup, helper_args.image.as_deref())
+            .await;
+        let (seconds, result) = cluster.run_in_helper_pod(helper, helper_args, |pod| async {
+            let mut server = TemporaryServer::new(&cluster.api, pod).map_err(|why| failure_from_why(&why))?;
+            if let Some(name) = self.default_database {
+                name.clone_into(&mut server.default_database);
+            }
+            if let BackupLocation::Pvc(on_pvc) = place {
+                let store = PvcStorage::for_reading(&cluster.api, server.pod.clone()).with_pvc_name(&on_pvc.claim);
+                store.verify_backup(&place.path(), &mut |_| {}).await?;
+            }
+
+            printer.print_progress(&format!("restoring {}, as of {}", backup.describe_databases(), backup.as_of()));
+            let started_at = Instant::now();
+            let restore_result = if self.should_start_server { server.start(&backup, place).await } else { server.prepare_physical_backup(&backup, place).await };
+            restore_result.map_err(|why| {
+                // A backup that must be converted first may be a good one.
+                if why.to_string().contains(": run `") {
+                    return failure_from_why(&why);
+                }
+                let version = backup.origin.as_ref().map_or_else(String::new, |origin| format!(" ({})", origin.server_version));
+                Failure::new(FailureKind::Other, why.to_string()).hint(format!(
+                    "if {} runs another series than the backup{version}, name an image of that series with --image; otherwise do not \
+                     rely on this backup",
+                    cluster.target.name
+                ))
+            })?;
+
+            for remark in server.load_remarks() {
+                printer.print_progress(&remark);
+            }
+            Ok((started_at.elapsed().as_secs(), work(&server, &backup, printer).await?))
+        })
+        .await?;
+        Ok((backup, seconds, result))
+    }
+}
+
+/// Returns a sentence about a database that the backup should contain and does not. Tables are not
+/// compared, because clients may have created and dropped some meanwhile. A database that an
+/// earlier release listed without tables may be a plain folder, and is ignored.
+fn describe_missing_database(expected: &BackupContents, actual: &BackupContents) -> Option<String> {
+    let is_present = |database: &&Database| {
+        actual
+            .databases
+            .iter()
+            .any(|found| found.name == database.name)
+    };
+
+    expected
+        .databases
+        .iter()
+        .find(|database| database.tables > 0 && !is_present(database))
+        .map(|database| format!("the backup has no database {}", database.name))
+}

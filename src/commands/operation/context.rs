@@ -1,0 +1,346 @@
+//! What all commands that change a cluster have in common: they ask for confirmation, carry out the
+//! operation, and report the result.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::time::Instant;
+
+use serde_json::Value;
+
+use crate::api::Api;
+use crate::api::connect::connect;
+use crate::api::secret::with_password_from_secret;
+use crate::carry_out::journal::JournalHandle;
+use crate::carry_out::operation::{OperationEnd, OperationEvent, OperationRunner, check_cluster};
+use crate::cli::CommandLine;
+use crate::cli::write::ChangeFlags;
+use crate::commands::backup::save_errant;
+use crate::commands::cluster::select_target_to_change;
+use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::plan::Plan;
+use crate::decide::operation::primary::switchover::outcome::describe_writable_servers;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::names::{Ordinal, Target};
+use crate::model::snapshot::Snapshot;
+use crate::model::target_name::TargetName;
+use crate::observe::ObserveOptions;
+use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
+use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
+use crate::output::progress::WaitIndicator;
+use crate::output::prompt::{self, Prompter};
+use crate::process::{Process, SignalListener, run_async, until_interrupted};
+
+/// The environment and options of a command that changes a cluster.
+pub struct OperationContext<'a> {
+    pub process: &'a Process,
+    pub printer: &'a mut Printer,
+    pub prompter: Prompter,
+    pub flags: InheritedFlags,
+    pub write_options: ChangeFlags,
+    pub depth: ObserveOptions,
+    pub holder: LockHolder,
+    pub deadline: Option<Instant>,
+    pub interrupt_count: &'a Cell<u32>,
+}
+
+/// Connects, finds the cluster, runs `work`, and shows its result.
+pub fn run_with_context(
+    request: &CommandLine,
+    (target_name, write_options): (Option<&TargetName>, ChangeFlags),
+    process: &mut Process,
+    printer: &mut Printer,
+    work: impl AsyncFnOnce(&mut OperationContext<'_>, &Api, &Target) -> Result<OperationOutput, Failure>,
+) -> Exit {
+    let interrupt_count = Cell::new(0);
+    let signals = process.signals;
+    let mut context = OperationContext {
+        prompter: Prompter::new(process),
+        flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
+        write_options,
+        depth: ObserveOptions {
+            should_exec: true,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        },
+        holder: LockHolder {
+            user_at_host: process.who.clone(),
+            session_id: process.session(),
+        },
+        deadline: (!write_options.timeout.is_zero())
+            .then(|| Instant::now() + write_options.timeout),
+        interrupt_count: &interrupt_count,
+        process,
+        printer,
+    };
+
+    let work = async {
+        let api = connect(
+            &(&request.connection).into(),
+            &context.process.env,
+            context.process.home.as_deref(),
+        )
+        .await?;
+        let api = with_password_from_secret(api, request.password_from.as_ref(), false)
+            .await?
+            .with_change_logging(write_options.show_requests);
+        let target = select_target_to_change(
+            &api,
+            target_name,
+            write_options.yes,
+            context.process.terminal,
+        )
+        .await?;
+        Box::pin(work(&mut context, &api, &target)).await
+    };
+
+    let output = run_async(
+        false,
+        exit_on_second_interrupt(signals, &interrupt_count, work),
+    );
+    print_operation_output(output, printer)
+}
+
+/// Runs `work` and counts interrupts. The first Ctrl-C ends the operation after its current step;
+/// the second one ends the program at once.
+async fn exit_on_second_interrupt<T>(
+    signals: bool,
+    interrupt_count: &Cell<u32>,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let mut listener = SignalListener::new(signals);
+    let second_interrupt = async {
+        while interrupt_count.get() < 2 {
+            listener.next_signal().await;
+            interrupt_count.set(interrupt_count.get() + 1);
+        }
+    };
+
+    tokio::select! {
+        biased;
+        result = work => result,
+        () = second_interrupt => Err(Failure::new(FailureKind::Interrupted, "exited at once; the current step may be incomplete")
+            .hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues after 60 s")),
+    }
+}
+
+pub fn print_operation_output(
+    output: Result<OperationOutput, Failure>,
+    printer: &mut Printer,
+) -> Exit {
+    match output {
+        Ok(OperationOutput::Refused(refused)) => printer.print_result(&refused),
+        Ok(OperationOutput::Planned(planned)) => printer.print_result(&planned),
+        Ok(OperationOutput::Ended(ended)) => printer.print_result(&ended),
+        Ok(OperationOutput::Volumes(change)) => printer.print_result(&change),
+        Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+pub fn add_nothing_changed_note(failure: Failure) -> Failure {
+    if failure.kind == FailureKind::Interrupted {
+        failure.with_detail("nothing was changed")
+    } else {
+        failure
+    }
+}
+
+/// Shows the plan and asks the user to confirm it. Returns the output to print if it was not
+/// confirmed.
+pub async fn confirm_plan(
+    context: &mut OperationContext<'_>,
+    messages: &OperationMessages<'_>,
+    plan: &Plan,
+) -> Result<Option<OperationOutput>, Failure> {
+    let planned = messages.plan_output(plan, None);
+    context
+        .printer
+        .print_to_stderr(|out| planned.render_steps(out));
+
+    if context.write_options.yes {
+        return Ok(None);
+    }
+    if !context.prompter.can_ask() {
+        return Ok(Some(messages.no_terminal_output()));
+    }
+
+    let question = messages.confirmation_question();
+    let asking = async {
+        if plan.discards_data() {
+            context
+                .prompter
+                .confirm_loss(&question, &messages.subject(), context.printer)
+                .await
+        } else {
+            context.prompter.confirm(&question, context.printer).await
+        }
+    };
+    let confirmation = until_interrupted(context.process.signals, async { Ok(asking.await) })
+        .await
+        .map_err(add_nothing_changed_note)?;
+    Ok((confirmation != prompt::Confirmation::Yes).then(|| messages.declined_output()))
+}
+
+/// Runs the operation loop until it ends, asking again if the plan changes after volumes were read.
+/// Returns the output to print.
+pub async fn run_confirmed_operation(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    set_json: &Value,
+    held: &mut JournalHandle<'_>,
+) -> Result<OperationOutput, Failure> {
+    let runner = OperationRunner {
+        api,
+        target: messages.target,
+        depth: context.depth,
+        pace: context.process.pace,
+        set_json,
+        interrupt_count: context.interrupt_count,
+        deadline: context.deadline,
+    };
+    let wait_indicator = WaitIndicator::new(context.process.terminal, "running");
+
+    let mut end = loop {
+        let printer = &mut *context.printer;
+        let mut report_progress = |event: &OperationEvent<'_>| {
+            wait_indicator.hide();
+            printer.print_operation_progress(&ProgressEvent::new(event));
+            wait_indicator.unhide();
+        };
+        match wait_indicator
+            .show_during(Box::pin(runner.run_operation(held, &mut report_progress)))
+            .await
+        {
+            // The files that were read decide how the operation continues, so the new plan must be
+            // confirmed as well.
+            OperationEnd::PlanChanged(plan)
+                if held
+                    .current_or_last_operation()
+                    .is_some_and(|operation| operation.goal.plans_after_reading_volumes()) =>
+            {
+                let messages = &messages.with_task_from_journal(held);
+                if let Some(output) = confirm_plan(context, messages, &plan).await.transpose() {
+                    held.abort_if_yielding().await;
+                    if output.is_err() || messages.goal.is_preemptible() {
+                        return output;
+                    }
+                    let started_step_ids = held
+                        .journal
+                        .current
+                        .iter()
+                        .flat_map(|operation| &operation.started_steps)
+                        .map(|step| step.id.clone());
+                    return Ok(messages
+                        .second_question_declined_output(&started_step_ids.collect::<Vec<_>>()));
+                }
+
+                let holder = context.holder.clone();
+                let lock_write = held.write(|journal| {
+                    if let Some(operation) = &mut journal.current {
+                        operation.holder = Some(holder.clone());
+                        operation.confirmed_plan.clone_from(&plan);
+                    }
+                });
+                if let Err(why) = lock_write.await {
+                    return messages.lock_not_acquired_output(why);
+                }
+            }
+            end => break end,
+        }
+    };
+
+    if matches!(end, OperationEnd::Refused(_)) {
+        held.abort_if_yielding().await;
+    }
+    let Some(operation) = held.current_or_last_operation() else {
+        return Ok(OperationMessages::nothing_to_resume(messages.target));
+    };
+
+    if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =
+        (&mut end, &operation.task)
+        && switchover.has_diverged(snapshot)
+        && !operation.is_aborting
+    {
+        remarks.push(
+            Box::pin(save_errant_transactions(
+                context.depth,
+                api,
+                snapshot,
+                (switchover.from, switchover.to),
+            ))
+            .await,
+        );
+    }
+
+    if let Some(output) = messages
+        .with_task_from_journal(held)
+        .end_volumes_output(&end)
+        .filter(|_| !operation.is_aborting)
+    {
+        return output;
+    }
+
+    let writers = Box::pin(check_writable_servers(&runner, operation, &end)).await;
+    let has_reverted_itself =
+        held.journal.current.is_none() && operation.task.failure_message().is_some();
+    match end {
+        OperationEnd::Failed(failure) if has_reverted_itself => Err(failure),
+        OperationEnd::Failed(failure) => {
+            let failure = messages.add_recovery_hint(failure, held.journal.current.as_ref());
+            Err(match writers {
+                Some(writers) => failure.with_detail(&writers.replacen("No ", "no ", 1)),
+                None => failure,
+            })
+        }
+        end => Ok(messages
+            .end_output(end, operation, &held.journal)
+            .with_state(writers.as_deref())),
+    }
+}
+
+/// Describes which server accepts writes at the end of an operation that moves the primary, as the
+/// servers report it.
+async fn check_writable_servers(
+    runner: &OperationRunner<'_>,
+    operation: &Operation,
+    end: &OperationEnd,
+) -> Option<String> {
+    if !operation.moves_primary() {
+        return None;
+    }
+    if let OperationEnd::Done { snapshot, .. } = end {
+        return describe_writable_servers(snapshot);
+    }
+
+    match check_cluster(runner.api, runner.target, runner.depth, None).await {
+        Ok(snapshot) => describe_writable_servers(&snapshot),
+        Err(_) => {
+            Some("No server could be queried, so it is unknown which one accepts writes".to_owned())
+        }
+    }
+}
+
+/// Saves the transactions that only the former primary has, and returns the remark about them. The
+/// failover has succeeded even if this fails.
+async fn save_errant_transactions(
+    depth: ObserveOptions,
+    api: &Api,
+    snapshot: &mut Snapshot,
+    old_and_new_primary: (Ordinal, Ordinal),
+) -> String {
+    let pod = snapshot.pod_name(old_and_new_primary.0);
+    let file = format!(
+        "{pod}-errant-{}.sql",
+        depth.clock.now().strftime("%Y%m%dT%H%M%SZ")
+    );
+
+    match save_errant(api, snapshot, depth, old_and_new_primary, Path::new(&file)).await {
+        Ok(saved) => saved.summary(),
+        Err(failure) => format!(
+            "Run `kubectl mariadb backup errant {pod} --to {file}` before the rebuild: {}.",
+            failure.message
+        ),
+    }
+}

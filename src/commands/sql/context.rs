@@ -1,0 +1,198 @@
+//! The target of the statements: cluster, account and server.
+
+use crate::api::connect::connect;
+use crate::api::sql::client::SqlLogin;
+use crate::api::{Api, PodRef, secret};
+use crate::cli::{self, CommandLine};
+use crate::commands::missing_password;
+use crate::decide::sql::{ChosenRole, ServerSelector, SqlEffect, choose_server};
+use crate::failure::{Failure, FailureKind};
+use crate::model::names::stateful_set_of_pod;
+use crate::model::snapshot::Snapshot;
+use crate::observe::{self, ObserveOptions};
+use crate::output::prompt;
+use crate::process::Process;
+
+use super::super::cluster;
+
+/// The API client, the login and the cluster snapshot: everything that is known before a server is
+/// queried.
+pub struct SqlContext {
+    pub api: Api,
+    pub login: SqlLogin,
+    pub snapshot: Snapshot,
+}
+
+/// The server that runs the statements.
+pub struct SqlServer {
+    pub pod: PodRef,
+    pub role: ChosenRole,
+    /// What the statements may change on this server.
+    pub effect: SqlEffect,
+}
+
+impl SqlContext {
+    /// Connects to the API server, and takes a snapshot of the cluster.
+    ///
+    /// # Errors
+    /// If there is no single cluster to query, the cluster cannot be read, or a password is
+    /// missing.
+    pub async fn load(
+        request: &CommandLine,
+        args: &cli::SqlArgs,
+        process: &Process,
+    ) -> Result<Self, Failure> {
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
+        let target = cluster::select_target(&api, cluster_name(args), process.terminal).await?;
+        let (api, login) = resolve_login(api, request, args, process).await?;
+
+        // A pod that the user names is queried whatever its role is, unless statements may write.
+        let should_query_servers = args.write || !matches!(args.on, ServerSelector::Pod(_));
+        let depth = ObserveOptions {
+            should_exec: should_query_servers,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        };
+        let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+
+        if login.user.is_some() {
+            return Ok(Self {
+                api,
+                login,
+                snapshot,
+            });
+        }
+        let Some(password) =
+            missing_password::prompt_if_password_missing(&snapshot, request, process)?
+        else {
+            return Ok(Self {
+                api,
+                login,
+                snapshot,
+            });
+        };
+
+        let login = SqlLogin {
+            password: Some(password.reveal().to_owned()),
+            ..login
+        };
+        let api = api.with_password(password);
+        let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+        Ok(Self {
+            api,
+            login,
+            snapshot,
+        })
+    }
+
+    /// Chooses the server that runs the statements.
+    ///
+    /// # Errors
+    /// If no server matches `--on`, or several do.
+    pub fn choose_server(
+        &self,
+        args: &cli::SqlArgs,
+        effect: SqlEffect,
+    ) -> Result<SqlServer, Failure> {
+        let choice = choose_server(&self.snapshot, &args.on, effect)?;
+        Ok(SqlServer {
+            pod: self.pod_ref(self.snapshot.pod_name(choice.ordinal)),
+            role: choice.role,
+            effect,
+        })
+    }
+
+    /// The database container of a pod of the cluster.
+    #[must_use]
+    pub fn pod_ref(&self, name: String) -> PodRef {
+        let container = self
+            .snapshot
+            .objects
+            .stateful_set
+            .layout
+            .server_container
+            .clone();
+        PodRef {
+            namespace: self.snapshot.target.namespace.clone(),
+            name,
+            container,
+        }
+    }
+}
+
+/// The cluster named in the arguments, or else the cluster of the pod given with `--on`.
+fn cluster_name(args: &cli::SqlArgs) -> Option<String> {
+    let cluster_of_pod = || {
+        if let ServerSelector::Pod(pod) = &args.on {
+            stateful_set_of_pod(pod).map(str::to_owned)
+        } else {
+            None
+        }
+    };
+    args.target
+        .as_ref()
+        .map(|target| target.name().to_owned())
+        .or_else(cluster_of_pod)
+}
+
+/// The account and password for the statements (safety G5: a password never comes from argv). With
+/// `--db-user`, the given password belongs to that account, and the check of the cluster uses the
+/// account of the container.
+async fn resolve_login(
+    api: Api,
+    request: &CommandLine,
+    args: &cli::SqlArgs,
+    process: &Process,
+) -> Result<(Api, SqlLogin), Failure> {
+    let api_with_password =
+        secret::with_password_from_secret(api.clone(), request.password_from.as_ref(), false)
+            .await?;
+    let password = api_with_password
+        .password()
+        .map(|password| password.reveal().to_owned());
+    let database = args.database.clone();
+
+    let Some(user) = &args.db_user else {
+        return Ok((
+            api_with_password,
+            SqlLogin {
+                user: None,
+                password,
+                database,
+            },
+        ));
+    };
+
+    let password = match password {
+        Some(password) => password,
+        None if process.terminal.stdin_is && process.terminal.stderr_is => {
+            prompt::prompt_password(&format!("Password of {user}")).map_err(|problem| {
+                Failure::new(
+                    FailureKind::Other,
+                    format!("the password cannot be read: {problem}"),
+                )
+            })?
+        }
+        None => {
+            return Err(Failure::new(
+                FailureKind::Usage,
+                "--db-user requires a password, and there is no terminal to enter it",
+            )
+            .hint("use --password-from secret/NAME:KEY"));
+        }
+    };
+
+    Ok((
+        api,
+        SqlLogin {
+            user: Some(user.clone()),
+            password: Some(password),
+            database,
+        },
+    ))
+}

@@ -1,0 +1,95 @@
+use jiff::ToSpan as _;
+use proptest::prelude::*;
+
+use super::*;
+use crate::model::backup::Database;
+use crate::model::testing::{noon, physical_backup_of_db_1};
+
+/// Builds the backup file `CLUSTER-DAYS`, which is that many days old.
+fn stored_backup(cluster: &str, days: i64, databases: &[&str]) -> StoredBackupFile {
+    let mut backup = physical_backup_of_db_1();
+    backup.origin.as_mut().unwrap().name = cluster.to_owned();
+    backup.started_at = noon() - (24 * days).hours();
+    backup.ended_at = backup.started_at;
+    backup.file.size_bytes = 100;
+    let database = |name: &&str| Database {
+        name: (*name).to_owned(),
+        tables: 1,
+        data_bytes: None,
+    };
+    backup.contents.databases = databases.iter().map(database).collect();
+
+    StoredBackupFile {
+        description: Some(backup),
+        ..StoredBackupFile::new(format!("{cluster}-{days}"), 100, noon())
+    }
+}
+
+fn deleted_names(files: &[StoredBackupFile], damaged: &[&str], keep: &str) -> Vec<String> {
+    let damaged = damaged.iter().map(|name| (*name).to_owned()).collect();
+    let plan = PrunePlan::new(files, &damaged, keep.parse().unwrap(), noon());
+    plan.deletions().map(|it| it.name.clone()).collect()
+}
+
+#[test]
+fn each_cluster_keeps_its_count_or_its_age_and_at_least_one() {
+    let files = [("a", 3), ("a", 1), ("a", 2), ("b", 30), ("b", 40)]
+        .map(|(cluster, days)| stored_backup(cluster, days, &["shop"]));
+    assert_eq!(deleted_names(&files, &[], "2"), ["a-3"]);
+    assert_eq!(deleted_names(&files, &[], "2d"), ["a-3", "b-40"]);
+    assert_eq!(deleted_names(&files, &[], "1h"), ["a-2", "a-3", "b-40"]);
+}
+
+#[test]
+fn a_damaged_backup_does_not_count() {
+    let mut files = [1, 2, 3, 4].map(|days| stored_backup("a", days, &["shop"]));
+    files[0].size_bytes = 99;
+    assert_eq!(deleted_names(&files, &["a-2"], "1"), ["a-4"]);
+    assert_eq!(deleted_names(&files, &["a-2", "a-3", "a-4"], "1"), [""; 0]);
+}
+
+#[test]
+fn a_partial_backup_does_not_displace_a_whole_one() {
+    let files = [
+        stored_backup("a", 1, &["crm"]),
+        stored_backup("a", 2, &["crm", "shop"]),
+        stored_backup("a", 3, &["crm", "shop"]),
+    ];
+    assert_eq!(deleted_names(&files, &[], "1"), ["a-3"]);
+}
+
+#[test]
+fn files_of_other_programs_and_replaced_data_stay() {
+    let mut files = [1, 2, 3, 4, 5].map(|days| stored_backup("a", days, &["shop"]));
+    files[0]
+        .description
+        .as_mut()
+        .unwrap()
+        .contents
+        .is_replaced_data = true;
+    files[2].description = None;
+    files[3].description.as_mut().unwrap().origin = None;
+    files[4].description.as_mut().unwrap().method = BackupCreationMethod::Offline;
+    assert_eq!(deleted_names(&files, &[], "1"), [""; 0]);
+}
+
+proptest! {
+    #[test]
+    fn every_database_keeps_its_newest_good_backup(
+        shapes in prop::collection::vec((any::<bool>(), 0..3usize, any::<bool>()), 0..12),
+        keep in prop::sample::select(vec!["1", "3", "1h", "4d"]),
+    ) {
+        let files: Vec<StoredBackupFile> = (1..).zip(&shapes).map(|(days, &(is_a, first, is_incomplete))| {
+            let cluster = if is_a { "a" } else { "b" };
+            StoredBackupFile { is_incomplete, ..stored_backup(cluster, days, &["x", "y", "z"][first..]) }
+        }).collect();
+        let deleted = deleted_names(&files, &[], keep);
+
+        for (cluster, index) in ["a", "b"].into_iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)]) {
+            let newest = files.iter().zip(&shapes).find(|(file, shape)| {
+                file.name.starts_with(cluster) && !file.is_incomplete && shape.1 <= index
+            });
+            prop_assert!(newest.is_none_or(|(file, _)| !deleted.contains(&file.name)));
+        }
+    }
+}

@@ -1,0 +1,109 @@
+use super::*;
+
+fn parse_grantee(name: &str) -> Grantee {
+    let (user, host) = name.split_once('@').unwrap_or((name, ""));
+    Grantee {
+        user: user.to_owned(),
+        host: host.to_owned(),
+    }
+}
+
+fn sample_relations() -> Vec<(Grantee, GranteeRelation)> {
+    let existing = "root@% healthcheck@::1 repl@% app@% crm@% ann@% owner@% reader other"
+        .split(' ')
+        .map(|name| (name, GranteeRelation::Exists));
+    let related = [
+        ("root@%", GranteeRelation::GlobalAccess),
+        ("root@%", GranteeRelation::HasRole("reader".to_owned())),
+        ("app@%", GranteeRelation::DatabaseAccess("sh%".to_owned())),
+        (
+            "app@%",
+            GranteeRelation::TableAccess(QualifiedName::new("shop", "gone")),
+        ),
+        (
+            "app@%",
+            GranteeRelation::TableAccess(QualifiedName::new("shop", "orders")),
+        ),
+        ("crm@%", GranteeRelation::DatabaseAccess("crm".to_owned())),
+        ("crm@%", GranteeRelation::HasRole("other".to_owned())),
+        ("reader", GranteeRelation::DatabaseAccess("shop".to_owned())),
+        ("ann@%", GranteeRelation::HasRole("reader".to_owned())),
+        ("ann@%", GranteeRelation::HasRole("other".to_owned())),
+        ("owner@%", GranteeRelation::DefinerIn("shop".to_owned())),
+        ("dropped@%", GranteeRelation::DefinerIn("shop".to_owned())),
+    ];
+    existing
+        .chain(related)
+        .map(|(name, relation)| (parse_grantee(name), relation))
+        .collect()
+}
+
+fn with_selection<T>(work: impl FnOnce(&AccountSelection<'_>) -> T) -> T {
+    work(&AccountSelection {
+        relations: &sample_relations(),
+        databases: &["shop".to_owned()],
+        managed_users: &["repl".to_owned()],
+    })
+}
+
+#[test]
+fn a_backup_of_one_database_has_the_accounts_that_use_it() {
+    let names = |scope| {
+        let grantees = with_selection(|selection| selection.select_grantees(scope));
+        format_name_list(grantees.iter().map(ToString::to_string))
+    };
+    assert_eq!(names(AccountScope::None), None);
+    assert_eq!(
+        names(AccountScope::All).unwrap(),
+        "ann@%, app@%, crm@%, other, owner@%, reader"
+    );
+    assert_eq!(
+        names(AccountScope::OfDatabases).unwrap(),
+        "ann@%, app@%, other, owner@%, reader"
+    );
+}
+
+#[test]
+fn grants_on_absent_tables_are_left_out() {
+    let definitions = [
+        "GRANT SELECT ON `shop`.`gone` TO `app`@`%`",
+        "GRANT SELECT ON `shop`.`orders` TO `app`@`%`",
+        "CREATE USER `app`@`%` IDENTIFIED BY PASSWORD '*1'",
+    ]
+    .map(str::to_owned);
+    let grantees = [parse_grantee("app@%"), parse_grantee("reader")].into();
+    let tables = [QualifiedName::new("shop", "orders")].into();
+
+    let (sql, omissions) =
+        with_selection(|it| it.build_statements(&grantees, &definitions, &tables));
+    assert_eq!(
+        sql,
+        "CREATE ROLE IF NOT EXISTS `reader`;\n\
+         CREATE USER IF NOT EXISTS `app`@`%` IDENTIFIED BY PASSWORD '*1';\n\
+         GRANT SELECT ON `shop`.`orders` TO `app`@`%`;\n"
+    );
+    assert_eq!(
+        omissions,
+        ["the grants on shop.gone, which it does not contain"]
+    );
+}
+
+#[test]
+fn patterns_of_grants_are_those_of_like() {
+    for (name, pattern, expected) in [
+        ("shop", "shop", true),
+        ("shop", "%", true),
+        ("shop", "s%o%", true),
+        ("shop", "sho", false),
+        ("shop", "shop_", false),
+        ("myxdb", "my_db", true),
+        ("myxdb", r"my\_db", false),
+        ("my_db", r"my\_db", true),
+    ] {
+        assert_eq!(
+            matches_like_pattern(name, pattern),
+            expected,
+            "{name} {pattern}"
+        );
+    }
+}

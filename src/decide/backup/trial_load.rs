@@ -1,0 +1,305 @@
+//! Rewrites the statements of a dump so that they load into a temporary server.
+//!
+//! That server is empty, but the dump may rely on what its cluster has: a current database, tables
+//! that its views read, accounts and time zones. None of that makes a backup unusable.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::model::backup::catalog::QualifiedName;
+use crate::model::backup::{is_builtin_database, is_database_name};
+use crate::model::dump::inventory::SYSTEM_TABLES;
+use crate::model::dump::meaning::{
+    AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,
+};
+use crate::model::dump::versioning::RowEndColumn;
+use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name};
+
+/// The database to load into if a dump names none.
+pub const DEFAULT_DATABASE: &str = "dump";
+
+/// The error codes for a database, table, view, function or definer that does not exist.
+const MISSING_OBJECT_ERRORS: &str = "1049, 1146, 1305, 1356, 1449";
+const ANY_SQL_ERROR: &str = "SQLEXCEPTION";
+
+/// The start of the statement with which mariadb-dump sets the time zone of a scheduled event.
+const EVENT_TIME_ZONE_PREFIX: &[u8] = b"/*!50003 SET time_zone ";
+
+/// A view of the dump, which the temporary server may have rejected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DumpedView {
+    pub name: QualifiedName,
+    /// The `CREATE` statement of the view.
+    pub definition: String,
+}
+
+/// Translates the statements of one dump, in order, for a temporary server.
+#[derive(Debug, Default)]
+pub struct TrialLoadTranslator {
+    default_database: String,
+    /// Whether the server's timestamps reach to 2106 instead of 2038.
+    has_extended_timestamps: bool,
+    current_database: Option<String>,
+    existing_databases: BTreeSet<String>,
+    dropped_databases: BTreeSet<String>,
+    versioned_tables: BTreeMap<QualifiedName, RowEndColumn>,
+    views: BTreeMap<QualifiedName, String>,
+    /// Whether objects were loaded into the default database.
+    pub uses_default_database: bool,
+}
+
+impl TrialLoadTranslator {
+    #[must_use]
+    pub fn new(default_database: &str, has_extended_timestamps: bool) -> Self {
+        Self {
+            default_database: default_database.to_owned(),
+            has_extended_timestamps,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the statements to run before the dump. Strict mode is turned off, because the tables
+    /// may be older than its limits.
+    pub fn prologue() -> impl Iterator<Item = OutgoingStatement> + Send {
+        let plugins = ["auth_ed25519", "auth_parsec"].map(|plugin| {
+            ignoring_errors(ANY_SQL_ERROR, format!("INSTALL SONAME '{plugin}'").into())
+        });
+        [OutgoingStatement::from(
+            "SET SESSION innodb_strict_mode = OFF".to_owned(),
+        )]
+        .into_iter()
+        .chain(plugins)
+    }
+
+    /// Returns the statements to run after the dump.
+    pub fn epilogue() -> impl Iterator<Item = OutgoingStatement> + Send {
+        ["UNLOCK TABLES", "FLUSH PRIVILEGES"]
+            .into_iter()
+            .map(|text| text.to_owned().into())
+    }
+
+    /// The views that the dump has created so far.
+    pub fn views(&self) -> impl Iterator<Item = DumpedView> {
+        self.views.iter().map(|(name, definition)| DumpedView {
+            name: name.clone(),
+            definition: definition.clone(),
+        })
+    }
+
+    /// Whether the dump drops each of its databases first, and so has all of their objects.
+    #[must_use]
+    pub fn drops_databases(&self) -> bool {
+        self.existing_databases.is_subset(&self.dropped_databases)
+    }
+
+    /// Returns the statements to run in place of the dump's next statement.
+    pub fn translate(&mut self, statement: DumpStatement) -> Vec<OutgoingStatement> {
+        let is_in_system_database = is_system_database(&statement.database);
+        match statement.meaning.clone() {
+            StatementMeaning::Nothing | StatementMeaning::Administration => Vec::new(),
+            StatementMeaning::Set(assignments) => translate_settings(statement, &assignments),
+            StatementMeaning::ChangeAccounts { .. } => {
+                vec![ignoring_errors(ANY_SQL_ERROR, statement.into())]
+            }
+            StatementMeaning::Use(name) if is_system_database(&name) => Vec::new(),
+            StatementMeaning::Use(name) => self.select_database(&name),
+            StatementMeaning::CreateDatabase { name, .. }
+            | StatementMeaning::DropDatabase(name)
+                if is_system_database(&name) =>
+            {
+                Vec::new()
+            }
+            StatementMeaning::CreateDatabase {
+                name, or_replace, ..
+            } => {
+                if or_replace {
+                    self.dropped_databases.insert(name.clone());
+                }
+                self.existing_databases.insert(name);
+                vec![statement.into()]
+            }
+            StatementMeaning::DropDatabase(name) => {
+                self.dropped_databases.insert(name.clone());
+                self.current_database.take_if(|current| *current == name);
+                self.existing_databases.remove(&name);
+                self.views.retain(|view, _| view.database != name);
+                vec![ignoring_errors("1008", statement.into())]
+            }
+            StatementMeaning::Create(creation) => self.translate_object(statement, &creation.name),
+            StatementMeaning::Drop { names, .. } if !names.is_empty() => {
+                self.translate_object(statement, &names[0])
+            }
+            StatementMeaning::AlterTable(table) | StatementMeaning::ChangeRows { table, .. } => {
+                self.translate_object(statement, &table)
+            }
+            _ if is_in_system_database => Vec::new(),
+            _ => vec![statement.into()],
+        }
+    }
+
+    fn translate_object(
+        &mut self,
+        mut statement: DumpStatement,
+        object: &ObjectName,
+    ) -> Vec<OutgoingStatement> {
+        let database = match statement.database_of(object) {
+            "" => {
+                self.uses_default_database = true;
+                self.default_database.clone()
+            }
+            name if is_system_database(name) => {
+                return Vec::from_iter(translate_account_rows(&statement, object));
+            }
+            name => name.to_owned(),
+        };
+        let mut translated = if object.database.is_some() {
+            self.create_database_once(&database)
+        } else {
+            self.select_database(&database)
+        };
+
+        let name = QualifiedName::new(&database, &object.name);
+        match &statement.meaning {
+            StatementMeaning::Create(creation) if creation.kind == ObjectKind::View => {
+                let definition = String::from_utf8_lossy(&statement.text).into_owned();
+                self.views.insert(name, definition);
+                translated.push(ignoring_errors(MISSING_OBJECT_ERRORS, statement.into()));
+                return translated;
+            }
+            StatementMeaning::Create(creation) if creation.kind == ObjectKind::Table => {
+                let row_end = RowEndColumn::from_create_table(&statement);
+                if let Some(column) = row_end {
+                    self.versioned_tables.insert(name, column);
+                }
+            }
+            StatementMeaning::Drop {
+                kind: ObjectKind::View,
+                ..
+            } => drop(self.views.remove(&name)),
+            StatementMeaning::ChangeRows { .. } => {
+                if let Some(row_end) = self.versioned_tables.get(&name) {
+                    row_end.rewrite_current_rows(
+                        &mut statement,
+                        object,
+                        self.has_extended_timestamps,
+                    );
+                }
+            }
+            _ => {}
+        }
+
+        translated.push(statement.into());
+        translated
+    }
+
+    fn create_database_once(&mut self, name: &str) -> Vec<OutgoingStatement> {
+        let is_new = self.existing_databases.insert(name.to_owned());
+        let creation = format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name));
+        if is_new {
+            with_utf8_charset(creation)
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn select_database(&mut self, name: &str) -> Vec<OutgoingStatement> {
+        if self.current_database.as_deref() == Some(name) {
+            return Vec::new();
+        }
+
+        self.current_database = Some(name.to_owned());
+        let selection = with_utf8_charset(format!("USE {}", quote_name(name)));
+        [self.create_database_once(name), selection].concat()
+    }
+}
+
+/// Wraps a statement so that it is read as UTF-8. The dump may have switched the session to another
+/// character set.
+fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
+    if statement.is_ascii() {
+        return vec![statement.into()];
+    }
+
+    let switch =
+        "SET @kubectl_mariadb_charset = @@character_set_client, character_set_client = utf8mb4";
+    let switch_back = "SET character_set_client = @kubectl_mariadb_charset";
+    [switch.to_owned(), statement, switch_back.to_owned()]
+        .map(OutgoingStatement::from)
+        .into()
+}
+
+/// Whether `name` is a system database, or a plain folder that an earlier release has dumped as a
+/// database.
+fn is_system_database(name: &str) -> bool {
+    is_builtin_database(name) || !is_database_name(name)
+}
+
+fn translate_settings(
+    statement: DumpStatement,
+    assignments: &[Assignment],
+) -> Vec<OutgoingStatement> {
+    let is_server_or_replication_setting = |assignment: &Assignment| match &assignment.variable {
+        AssignedVariable::Global(_) => true,
+        AssignedVariable::Session(name) => name.starts_with("gtid_") || name.starts_with("wsrep_"),
+        AssignedVariable::User(_) => false,
+    };
+    if assignments.iter().any(is_server_or_replication_setting) {
+        return Vec::new();
+    }
+
+    let event_zone = assignments
+        .first()
+        .filter(|_| statement.text.starts_with(EVENT_TIME_ZONE_PREFIX))
+        .and_then(|assignment| assignment.value_tokens(&statement).next())
+        .filter(|zone| zone.bytes.starts_with(b"'"))
+        .map(|zone| define_missing_zone(&String::from_utf8_lossy(zone.bytes)));
+
+    match event_zone {
+        Some(zone_definition) => vec![zone_definition, statement.into()],
+        None => vec![statement.into()],
+    }
+}
+
+/// Returns a statement that defines a time zone if the image lacks it. Its offset does not matter:
+/// no event runs on a temporary server, and the times of an event are stored and printed in the
+/// same zone.
+fn define_missing_zone(literal: &str) -> OutgoingStatement {
+    OutgoingStatement::from(format!(
+        "IF {literal} NOT IN (SELECT Name FROM mysql.time_zone_name) THEN \
+         INSERT INTO mysql.time_zone (Use_leap_seconds) VALUES ('N'); \
+         INSERT INTO mysql.time_zone_name VALUES ({literal}, LAST_INSERT_ID()); \
+         INSERT INTO mysql.time_zone_transition_type VALUES (LAST_INSERT_ID(), 0, 0, 0, 'UTC'); \
+         END IF"
+    ))
+}
+
+/// Translates an insert into the account tables of a full dump, so that it adds to the server's
+/// accounts. Rows in the layout of another server version are skipped.
+fn translate_account_rows(
+    statement: &DumpStatement,
+    table: &ObjectName,
+) -> Option<OutgoingStatement> {
+    let is_insert =
+        statement.text.starts_with(b"INSERT ") || statement.text.starts_with(b"REPLACE ");
+    let has_accounts =
+        statement.database_of(table) == "mysql" && SYSTEM_TABLES.contains(&table.name.as_str());
+    (is_insert && has_accounts).then(|| {
+        let head = format!("INSERT IGNORE INTO mysql.{}", table.name);
+        let insert = OutgoingStatement {
+            text: [head.as_bytes(), &statement.text[table.span.end..]].concat(),
+            location: Some(statement.location.clone()),
+        };
+        ignoring_errors(ANY_SQL_ERROR, insert)
+    })
+}
+
+/// Wraps `statement` so that it ignores the given errors.
+fn ignoring_errors(errors: &str, statement: OutgoingStatement) -> OutgoingStatement {
+    let head = format!("BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR {errors} BEGIN END; ");
+    OutgoingStatement {
+        text: [head.as_bytes(), &statement.text, b"\n; END"].concat(),
+        location: statement.location,
+    }
+}
+
+#[cfg(test)]
+mod tests;

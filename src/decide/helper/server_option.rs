@@ -1,0 +1,198 @@
+//! How an option reaches the server through any start program: the bootstrap switch in the
+//! bootstrap pod, and an invalid value in a trial start.
+//!
+//! MariaDB reads `my.cnf` in the directory that `MARIADB_HOME` or `MYSQL_HOME` names, in addition
+//! to the configuration that the pod template mounts. So the option is on a volume at a path of its
+//! own, and the mounts of the template stay unchanged.
+
+use serde_json::{Value, json};
+
+use crate::model::kubernetes::{ControllerRef, StatefulSet};
+
+use super::variables::push_item;
+
+/// An option that is injected into the server of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerOption {
+    /// Makes the server bootstrap the cluster.
+    Bootstrap,
+    /// An invalid value. The server exits while it reads its options, before it opens data or joins
+    /// a cluster, and names the value (10.11, 11.8).
+    Trial,
+}
+
+impl ServerOption {
+    const fn as_config_line(self) -> &'static str {
+        match self {
+            Self::Bootstrap => "wsrep_new_cluster=ON",
+            Self::Trial => "binlog_format=kubectl-mariadb-trial",
+        }
+    }
+
+    const fn as_argument(self) -> &'static str {
+        match self {
+            Self::Bootstrap => "--wsrep-new-cluster",
+            Self::Trial => "--binlog-format=kubectl-mariadb-trial",
+        }
+    }
+}
+
+/// The annotation of the pod that contains the text of `my.cnf`.
+const CONFIG_ANNOTATION: &str = "kubectl-mariadb/my.cnf";
+const CONFIG_VOLUME: &str = "kubectl-mariadb-option";
+const CONFIG_MOUNT_PATH: &str = "/kubectl-mariadb";
+/// The server reads `my.cnf` in the directory named by the first of these variables that is set.
+const HOME_VARIABLES: [&str; 2] = ["MARIADB_HOME", "MYSQL_HOME"];
+/// The Bitnami images bootstrap if this variable is `yes`. Their server reads only one
+/// configuration file.
+const BITNAMI_BOOTSTRAP_VARIABLE: &str = "MARIADB_GALERA_CLUSTER_BOOTSTRAP";
+/// With one of these options, a server ignores the injected `my.cnf`.
+const DEFAULTS_OVERRIDE_OPTIONS: [&str; 2] = ["--defaults-file", "--no-defaults"];
+/// Programs that pass their arguments to the server, or are the server.
+const ARGUMENT_FORWARDING_PROGRAMS: [&str; 5] = [
+    "docker-entrypoint.sh",
+    "mariadbd",
+    "mysqld",
+    "mariadbd-safe",
+    "mysqld_safe",
+];
+
+/// Changes the `annotations` and `spec` of a pod so that its server starts with `option`.
+///
+/// # Errors
+/// If the option cannot reach the server.
+pub fn inject_server_option(
+    set: &StatefulSet,
+    annotations: &mut Value,
+    spec: &mut Value,
+    option: ServerOption,
+) -> Result<(), String> {
+    let name = set.layout.server_container.as_str();
+    let containers = spec["containers"].as_array_mut();
+    let database = containers
+        .into_iter()
+        .flatten()
+        .find(|container| container["name"] == name);
+    let database = database.ok_or_else(|| format!("the pod template has no container {name}"))?;
+
+    if set.layout.chart.is_some() {
+        set_variable(
+            database,
+            BITNAMI_BOOTSTRAP_VARIABLE,
+            if option == ServerOption::Bootstrap {
+                "yes"
+            } else {
+                "no"
+            },
+        );
+        return Ok(());
+    }
+
+    if set
+        .owner
+        .as_ref()
+        .and_then(ControllerRef::operator_api_group)
+        .is_some()
+        || overrides_defaults_file(database)
+    {
+        return add_argument(database, option.as_argument());
+    }
+
+    let include_line = configured_home(database)?.map_or_else(String::new, |home| {
+        format!("!include {}/my.cnf\n", home.trim_end_matches('/'))
+    });
+    for home in HOME_VARIABLES {
+        set_variable(database, home, CONFIG_MOUNT_PATH);
+    }
+    push_item(
+        &mut database["volumeMounts"],
+        json!({"name": CONFIG_VOLUME, "mountPath": CONFIG_MOUNT_PATH, "readOnly": true}),
+    );
+
+    annotations[CONFIG_ANNOTATION] = json!(format!(
+        "{include_line}[galera]\n{}\n",
+        option.as_config_line()
+    ));
+    let field = format!("metadata.annotations['{CONFIG_ANNOTATION}']");
+    let file = json!({"path": "my.cnf", "fieldRef": {"fieldPath": field}});
+    push_item(
+        &mut spec["volumes"],
+        json!({"name": CONFIG_VOLUME, "downwardAPI": {"items": [file]}}),
+    );
+
+    Ok(())
+}
+
+/// The directory whose `my.cnf` the server already reads.
+fn configured_home(database: &Value) -> Result<Option<&str>, String> {
+    let variables = || database["env"].as_array().into_iter().flatten();
+    let Some(variable) = HOME_VARIABLES
+        .iter()
+        .find_map(|home| variables().find(|variable| variable["name"] == *home))
+    else {
+        return Ok(None);
+    };
+
+    match variable["value"]
+        .as_str()
+        .filter(|value| !value.contains("$("))
+    {
+        Some(home) => Ok(Some(home).filter(|home| !home.is_empty())),
+        None => Err(format!(
+            "the pod template takes {} from elsewhere, so the bootstrap switch cannot be added to it",
+            variable["name"]
+        )),
+    }
+}
+
+fn overrides_defaults_file(database: &Value) -> bool {
+    let words = ["command", "args"]
+        .into_iter()
+        .flat_map(|field| database[field].as_array().into_iter().flatten());
+    words.filter_map(Value::as_str).any(|word| {
+        DEFAULTS_OVERRIDE_OPTIONS
+            .iter()
+            .any(|option| word.contains(option))
+    })
+}
+
+fn add_argument(database: &mut Value, argument: &str) -> Result<(), String> {
+    let first = database["command"][0].as_str();
+    let program = first.map(|path| path.rsplit('/').next().unwrap_or(path));
+    if let Some(program) = program.filter(|program| !ARGUMENT_FORWARDING_PROGRAMS.contains(program))
+    {
+        return Err(format!(
+            "the database container starts {program}, which may not pass the bootstrap switch to the server; with --defaults-file or \
+             --no-defaults the server does not read it from another file"
+        ));
+    }
+
+    push_item(&mut database["args"], json!(argument));
+    Ok(())
+}
+
+fn set_variable(container: &mut Value, name: &str, value: &str) {
+    if let Some(variables) = container["env"].as_array_mut() {
+        variables.retain(|variable| variable["name"] != name);
+    }
+    push_item(&mut container["env"], json!({"name": name, "value": value}));
+}
+
+/// Checks in the log of a trial start whether the option reached the server. `None` if the log does
+/// not show that yet.
+#[must_use]
+pub fn check_option_reached_server(log: &str) -> Option<Result<(), String>> {
+    let names_trial_value =
+        |line: &str| line.contains("rror while setting value 'kubectl-mariadb-trial'");
+    if log.lines().any(names_trial_value) {
+        return Some(Ok(()));
+    }
+
+    // `[Note] Starting MariaDB 11.8.9-MariaDB … as process 1`; before 10.11: `mariadbd (server …)
+    // starting as process 1 …`.
+    let start_line = log.lines().find(|line| line.contains(" as process "))?;
+    Some(Err(format!(
+        "the server started without it: {}",
+        start_line.trim()
+    )))
+}

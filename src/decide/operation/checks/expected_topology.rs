@@ -1,0 +1,627 @@
+//! The topology that a cluster must keep while its pods are replaced one by one, and whether the
+//! cluster is healthy in that topology.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::decide::can_stop::{
+    LeaveMode, PodContext, ReasonWeight, StopScope, ToleratedLoad, decide_stop,
+};
+use crate::decide::disputed_primary::dispute_refusal;
+use crate::decide::exit::database_container;
+use crate::decide::rules::operations as rules;
+use crate::decide::stability::compare_checks;
+use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::ContainerState;
+use crate::model::names::Ordinal;
+use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology, all_chains_end_in};
+
+use super::gates::{galera_state_of, pod_outside_range, verify_component_allowing_arbitrator};
+use super::writable_replicas::starts_writable;
+use crate::decide::operation::manager::primary::restore_semi_sync_timeout_step;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::{Refusal, Step};
+use crate::decide::operation::rolling::restarted_primary::read_only_replica_step;
+
+/// How long a pod may take to start and catch up: an SST copies all data.
+pub const POD_RETURN_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// The maximum lag, in seconds, at which a replica counts as caught up.
+pub const MAX_LAG_SECONDS: u64 = 1;
+
+/// The topology of a cluster, with the properties that must not change during an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum ExpectedTopology {
+    /// One primary component with this state UUID.
+    Galera { state_uuid: Uuid },
+    /// All other servers replicate from `primary`. `was_writable`: it was writable when the
+    /// operation began.
+    Replication {
+        primary: Ordinal,
+        #[serde(rename = "writable")]
+        was_writable: bool,
+    },
+    /// All servers replicate from a server outside of the StatefulSet.
+    #[serde(rename = "replicas")]
+    ExternalPrimary,
+    /// One server.
+    #[serde(rename = "single")]
+    SingleServer,
+    /// Only this pod is checked. Its server is down, and without it the other servers do not show
+    /// the topology.
+    #[serde(rename = "alone")]
+    OnlyPod { ordinal: Ordinal },
+}
+
+impl ExpectedTopology {
+    /// The topology that the servers report, ignoring the pods in `excluded`.
+    ///
+    /// # Errors
+    /// The topology is unknown.
+    pub fn from_snapshot(
+        snapshot: &Snapshot,
+        verb: &str,
+        excluded: &BTreeSet<Ordinal>,
+    ) -> Result<Result<Self, Refusal>, Why> {
+        let name = &snapshot.target.name;
+        let refuse_as = |what: &str| {
+            Ok(Err(Refusal::new(
+                &rules::UNSUPPORTED_TOPOLOGY,
+                format!("{name} is {what}"),
+            )
+            .suggest_plugin(&format!("status {name}"))))
+        };
+
+        if let Some(refusal) = dispute_refusal(snapshot) {
+            return Ok(Err(refusal));
+        }
+
+        match Topology::from_snapshot(snapshot) {
+            Topology::Galera if snapshot.objects.stateful_set.replicas < 2 => {
+                Ok(Err(single_member_restart_refusal(snapshot, verb)))
+            }
+            Topology::Galera => {
+                let state_uuid_of = |ordinal| {
+                    galera_state_of(snapshot, ordinal)
+                        .map(|galera| galera.status.cluster_state_uuid)
+                };
+                let reported_uuid = snapshot
+                    .objects
+                    .stateful_set
+                    .desired_ordinals()
+                    .filter(|ordinal| !excluded.contains(ordinal))
+                    .find_map(state_uuid_of);
+                match reported_uuid.filter(|uuid| !uuid.is_nil()) {
+                    Some(state_uuid) => Ok(Ok(Self::Galera { state_uuid })),
+                    None => Err(Why::Failed(
+                        "no member reports the state UUID of the cluster".to_owned(),
+                    )),
+                }
+            }
+            Topology::Replication {
+                primary: Primary::Pod(primary),
+            } => {
+                let server = responding_server(snapshot, primary).ok_or_else(|| {
+                    Why::Failed(format!(
+                        "the primary {} does not respond",
+                        snapshot.pod_name(primary)
+                    ))
+                })?;
+                Ok(Ok(Self::Replication {
+                    primary,
+                    was_writable: !server.read_only,
+                }))
+            }
+            Topology::Replication {
+                primary: Primary::Outside { .. },
+            } if !has_internal_replication(snapshot) => Ok(Ok(Self::ExternalPrimary)),
+            Topology::Replication { .. } => refuse_as(
+                "a replication cluster whose replicas do not all replicate from one primary in the StatefulSet",
+            ),
+            Topology::Single => Ok(Ok(Self::SingleServer)),
+            Topology::Independent => {
+                refuse_as("no cluster: its servers do not replicate from each other")
+            }
+            Topology::Unknown { .. } => Err(Why::Failed(
+                "the kind of cluster is unknown: too few servers respond".to_owned(),
+            )),
+        }
+    }
+
+    /// The primary, if it is a pod of the StatefulSet. It is replaced last.
+    #[must_use]
+    pub const fn primary(self) -> Option<Ordinal> {
+        match self {
+            Self::Replication { primary, .. } => Some(primary),
+            Self::Galera { .. }
+            | Self::ExternalPrimary
+            | Self::SingleServer
+            | Self::OnlyPod { .. } => None,
+        }
+    }
+
+    /// Whether the server with this ordinal replicates from a primary.
+    #[must_use]
+    pub fn is_replica(self, ordinal: Ordinal) -> bool {
+        match self {
+            Self::Replication { primary, .. } => primary != ordinal,
+            Self::ExternalPrimary => true,
+            Self::Galera { .. } | Self::SingleServer | Self::OnlyPod { .. } => false,
+        }
+    }
+
+    /// Checks that every member except those in `excluded` serves and is in sync with the others.
+    /// The Ready condition does not show that.
+    ///
+    /// # Errors
+    /// What is missing, worded to follow "waiting: ".
+    pub fn verify_healthy(
+        self,
+        snapshot: &Snapshot,
+        excluded: &BTreeSet<Ordinal>,
+    ) -> Result<(), String> {
+        self.verify_healthy_with_lag(snapshot, excluded, MAX_LAG_SECONDS)
+    }
+
+    /// Like [`Self::verify_healthy`], but a replica may lag by up to `max_lag_seconds`.
+    ///
+    /// # Errors
+    /// What is missing, worded to follow "waiting: ".
+    pub fn verify_healthy_with_lag(
+        self,
+        snapshot: &Snapshot,
+        excluded: &BTreeSet<Ordinal>,
+        max_lag_seconds: u64,
+    ) -> Result<(), String> {
+        let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        if let Some(pod) = pod_outside_range(snapshot, range) {
+            return Err(format!(
+                "{} still exists, but its ordinal is not in the StatefulSet any more",
+                pod.name
+            ));
+        }
+
+        let is_checked = |ordinal: &Ordinal| match self {
+            Self::OnlyPod { ordinal: only } => *ordinal == only,
+            Self::Galera { .. }
+            | Self::Replication { .. }
+            | Self::ExternalPrimary
+            | Self::SingleServer => true,
+        };
+        let checked_members: BTreeSet<Ordinal> = range
+            .ordinals()
+            .filter(|ordinal| !excluded.contains(ordinal) && is_checked(ordinal))
+            .collect();
+        for ordinal in &checked_members {
+            verify_responds(snapshot, *ordinal)?;
+        }
+
+        match self {
+            Self::Galera { state_uuid } => {
+                verify_component_allowing_arbitrator(snapshot, &checked_members, state_uuid)?;
+            }
+            Self::Replication {
+                primary,
+                was_writable,
+            } => {
+                // A single server has no replicas yet.
+                if range.replicas > 1 {
+                    verify_replicas_follow(snapshot, primary)?;
+                }
+                for ordinal in checked_members
+                    .iter()
+                    .filter(|ordinal| **ordinal != primary)
+                {
+                    verify_follows_primary(snapshot, *ordinal, primary)?;
+                    verify_lag_within(snapshot, *ordinal, max_lag_seconds)?;
+                }
+                verify_still_primary(snapshot, primary, was_writable)?;
+            }
+            Self::ExternalPrimary => {
+                for ordinal in &checked_members {
+                    verify_replication_runs(
+                        snapshot,
+                        *ordinal,
+                        "the primary outside of this StatefulSet",
+                    )?;
+                    verify_lag_within(snapshot, *ordinal, max_lag_seconds)?;
+                }
+            }
+            Self::SingleServer | Self::OnlyPod { .. } => {}
+        }
+
+        checked_members
+            .iter()
+            .try_for_each(|ordinal| verify_pod_ready(snapshot, *ordinal))
+    }
+
+    /// Compares two checks that are several seconds apart: nothing may have changed, and every
+    /// replica must have applied what the primary had at the first check. A lag of 0 does not prove
+    /// that.
+    ///
+    /// # Errors
+    /// What is not confirmed yet, worded to follow "waiting: ".
+    pub fn verify_two_checks(self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
+        if let Some(change) = compare_checks(first, second).changes.into_iter().next() {
+            return Err(change);
+        }
+
+        let primary = match self {
+            Self::Replication { primary, .. } => primary,
+            Self::ExternalPrimary => {
+                return describe_unapplied_replica(first, second).map_or(Ok(()), Err);
+            }
+            Self::Galera { .. } | Self::SingleServer | Self::OnlyPod { .. } => return Ok(()),
+        };
+        let primary_position =
+            responding_server(first, primary).map(|server| &server.gtid.binlog_pos);
+        let primary_position = primary_position.ok_or_else(|| {
+            format!(
+                "the GTID position of {} some seconds ago is unknown",
+                first.pod_name(primary)
+            )
+        })?;
+
+        for (ordinal, _) in second
+            .expected_members()
+            .filter(|(ordinal, _)| *ordinal != primary)
+        {
+            let Some(replica) =
+                responding_server(second, ordinal).filter(|server| !server.is_delayed())
+            else {
+                continue;
+            };
+            let is_behind = primary_position.0.values().any(|gtid| {
+                let applied = replica.gtid.slave_pos.0.get(&gtid.domain);
+                applied.is_none_or(|applied| applied.sequence < gtid.sequence)
+            });
+            if is_behind {
+                let name = second.pod_name(ordinal);
+                let source = second.pod_name(primary);
+                return Err(format!(
+                    "{name} has not yet applied the transactions that {source} had some seconds ago"
+                ));
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Why this member cannot be stopped now, although the cluster is healthy (safety D1, D2, D7).
+    /// One of two members can always be stopped: its graceful shutdown keeps the other one Primary.
+    #[must_use]
+    pub fn reason_not_to_stop(self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+        if snapshot.objects.stateful_set.replicas < 3 || self.primary() == Some(ordinal) {
+            return None;
+        }
+
+        let ordinals = BTreeSet::from([ordinal]);
+        // A server that replicates from this one waits for it to return, and then continues.
+        let leave_mode = if self.is_replica(ordinal) {
+            LeaveMode::Restart
+        } else {
+            LeaveMode::PossiblyAbrupt
+        };
+        let scope = StopScope {
+            ordinals,
+            includes_nodes: false,
+            tolerated_load: ToleratedLoad::Burst,
+            leave_mode,
+        };
+        let pod_context = PodContext {
+            budgets: Fact::Unknown(Why::NotAsked),
+            local_volumes: Fact::Unknown(Why::NotAsked),
+        };
+
+        let decision = decide_stop(snapshot, &scope, &pod_context);
+        let mut reasons = decision
+            .cluster_reasons
+            .into_iter()
+            .chain(decision.pod_reasons.into_values().flatten());
+        reasons
+            .find(|reason| reason.weight != ReasonWeight::Note)
+            .map(|reason| format!("{}: {}", snapshot.pod_name(ordinal), reason.text))
+    }
+
+    /// The step that corrects what a replica's restart or a switchover has left behind. Shared by
+    /// `upgrade` and `restart`.
+    #[must_use]
+    pub fn correction_step(
+        self,
+        snapshot: &Snapshot,
+        is_restarted: impl Fn(&Ordinal) -> bool,
+    ) -> Option<Step> {
+        read_only_replica_step(snapshot, self, &is_restarted)
+            .or_else(|| self.make_replica_read_only_step(snapshot, &is_restarted))
+            .or_else(|| restore_semi_sync_timeout_step(snapshot))
+    }
+}
+
+/// The refusal to restart the only Galera member. It would find no other member to join, so the
+/// cluster would have to be bootstrapped again.
+fn single_member_restart_refusal(snapshot: &Snapshot, verb: &str) -> Refusal {
+    let name = &snapshot.target.name;
+    single_member_refusal(name, verb, "stop and start it")
+        .suggest_plugin(&format!("stop {name}"))
+        .suggest_plugin(&format!("start {name}"))
+}
+
+/// The refusal to upgrade a Galera cluster of one member to `image`. `None` for any other cluster.
+pub fn refuse_single_member_upgrade(snapshot: &Snapshot, image: &str) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    let container = &set.layout.server_container;
+
+    // `start` would bring back what was stopped, with the image that it had.
+    (set.replicas < 2 && Topology::from_snapshot(snapshot) == Topology::Galera).then(|| {
+        single_member_refusal(name, "upgrade", "change its image and recover it")
+            .suggest_kubectl(&format!("set image statefulset/{name} {container}={image}"))
+            .suggest_plugin(&format!("galera recover {name}"))
+    })
+}
+
+fn single_member_refusal(name: &str, verb: &str, instead: &str) -> Refusal {
+    let summary = format!(
+        "{name} is a Galera cluster of one member, which after its {verb} would find no other \
+         member: {instead} instead"
+    );
+    Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, summary)
+}
+
+/// The step that makes a primary writable again.
+pub fn make_writable_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
+    let pod = snapshot.pod_name(primary);
+    let description = format!(
+        "make {pod} writable again: its configuration starts it read-only, and all others still replicate from it"
+    );
+    Step::new(
+        format!("open {pod}"),
+        description,
+        Action::MakeWritable { ordinal: primary },
+    )
+}
+
+/// The server of a member, if it responded.
+pub fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
+    snapshot.members.get(&ordinal)?.server.known().ok()
+}
+
+/// Checks that the member has a running pod and that its server responds.
+fn verify_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), String> {
+    let name = snapshot.pod_name(ordinal);
+    let member = snapshot
+        .members
+        .get(&ordinal)
+        .filter(|member| member.pod.is_some());
+    let member = member.ok_or_else(|| format!("{name} has no pod yet"))?;
+
+    if member
+        .pod
+        .as_ref()
+        .is_some_and(|pod| pod.deletion_timestamp.is_some())
+    {
+        return Err(format!("{name} is stopping"));
+    }
+    if let Some(why) = member
+        .pod
+        .as_ref()
+        .and_then(|pod| pod.unscheduled_reason.as_ref())
+    {
+        return Err(format!("{name} cannot be scheduled: {why}"));
+    }
+
+    member
+        .server
+        .known()
+        .map(drop)
+        .map_err(|why| format!("{name}: {why}"))
+}
+
+fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), String> {
+    let is_ready = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref())
+        .is_some_and(|pod| pod.is_ready);
+    if is_ready {
+        Ok(())
+    } else {
+        Err(format!("{} is not Ready yet", snapshot.pod_name(ordinal)))
+    }
+}
+
+/// Checks that every replica replicates from `primary`, directly or through another replica.
+/// Running threads and a lag of 0 do not prove that, because the source may be another server.
+pub fn verify_replicas_follow(snapshot: &Snapshot, primary: Ordinal) -> Result<(), String> {
+    match Topology::from_snapshot(snapshot) {
+        Topology::Replication {
+            primary: Primary::Pod(found),
+        } if found == primary && all_chains_end_in(snapshot, primary) => Ok(()),
+        _ => Err(format!(
+            "not every replica replicates from {} now",
+            snapshot.pod_name(primary)
+        )),
+    }
+}
+
+/// Whether a server of the StatefulSet replicates from another server of the same StatefulSet.
+fn has_internal_replication(snapshot: &Snapshot) -> bool {
+    let sources = |ordinal: Ordinal, server: &Server| -> Vec<ReplicationSource> {
+        server
+            .channels
+            .iter()
+            .map(|channel| resolve_channel_source(snapshot, ordinal, channel))
+            .collect()
+    };
+    let is_internal = |source: &ReplicationSource| matches!(source, ReplicationSource::Pod(_));
+
+    snapshot.expected_members().any(|(ordinal, _)| {
+        responding_server(snapshot, ordinal)
+            .is_some_and(|server| sources(ordinal, server).iter().any(is_internal))
+    })
+}
+
+/// Describes the first replica that, at the second check, has not applied what it had received at
+/// the first. This is used with an external primary, whose own position cannot be read.
+#[must_use]
+pub fn describe_unapplied_replica(first: &Snapshot, second: &Snapshot) -> Option<String> {
+    second
+        .expected_members()
+        .map(|(ordinal, _)| ordinal)
+        .find_map(|ordinal| {
+            let earlier = responding_server(first, ordinal)?;
+            let later = responding_server(second, ordinal).filter(|server| !server.is_delayed())?;
+            let channel = earlier
+                .channels
+                .iter()
+                .find(|channel| !later.gtid.slave_pos.covers(&channel.gtid_io_pos))?;
+            let name = second.pod_name(ordinal);
+            let received = &channel.gtid_io_pos;
+            Some(format!(
+                "{name} is at {} and has not applied {received} yet",
+                later.gtid.slave_pos
+            ))
+        })
+}
+
+/// Checks that a replica replicates from `primary`, and is read-only unless its configuration says
+/// otherwise.
+fn verify_follows_primary(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Result<(), String> {
+    verify_replication_runs(snapshot, ordinal, &snapshot.pod_name(primary))
+}
+
+fn verify_replication_runs(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    source: &str,
+) -> Result<(), String> {
+    let name = snapshot.pod_name(ordinal);
+    let Some(replica) = responding_server(snapshot, ordinal) else {
+        return Err(format!("{name} does not respond"));
+    };
+
+    if replica.channels.is_empty() {
+        return Err(format!("{name} does not replicate from any server"));
+    }
+    if let Some(channel) = replica
+        .channels
+        .iter()
+        .find(|channel| !channel.is_running())
+    {
+        return Err(format!(
+            "replication from {source} does not run on {name}{}",
+            channel.error_suffix()
+        ));
+    }
+
+    // A replica that is writable by its configuration was so before; otherwise its restart would
+    // have been refused.
+    if !replica.read_only && !starts_writable(snapshot, ordinal) {
+        return Err(format!(
+            "{name} accepts writes, although {source} is the primary"
+        ));
+    }
+    Ok(())
+}
+
+/// Checks that a replica lags by at most `max_lag_seconds`.
+pub fn verify_lag_within(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    max_lag_seconds: u64,
+) -> Result<(), String> {
+    match replica_lag_seconds(snapshot, ordinal) {
+        Some(lag) if lag > max_lag_seconds => {
+            Err(format!("{} is {lag} s behind", snapshot.pod_name(ordinal)))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The lag of a replica in seconds, without channels that are delayed on purpose.
+#[must_use]
+pub fn replica_lag_seconds(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u64> {
+    let channels = responding_server(snapshot, ordinal)?
+        .channels
+        .iter()
+        .filter(|channel| channel.delay_seconds == 0);
+    channels.filter_map(|channel| channel.lag_seconds).max()
+}
+
+/// Checks that the primary responds, has no replication source, and is writable if it was before.
+pub fn verify_still_primary(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+    was_writable: bool,
+) -> Result<(), String> {
+    let name = snapshot.pod_name(primary);
+    match responding_server(snapshot, primary) {
+        None => Err(format!("{name} does not respond")),
+        Some(server) if !server.channels.is_empty() => Err(format!(
+            "the primary {name} replicates from another server now"
+        )),
+        Some(server) if server.read_only && was_writable => {
+            Err(format!("the primary {name} is read-only"))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// Why a pod's server cannot start, if waiting will not help.
+#[must_use]
+pub fn permanent_start_failure(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+    const PERMANENT_WAITING_REASONS: [&str; 8] = [
+        "ImagePullBackOff",
+        "ErrImagePull",
+        "ErrImageNeverPull",
+        "InvalidImageName",
+        "CreateContainerConfigError",
+        "CreateContainerError",
+        "RunContainerError",
+        "CrashLoopBackOff",
+    ];
+
+    let member = snapshot.members.get(&ordinal)?;
+    let pod = member
+        .pod
+        .as_ref()
+        .filter(|pod| pod.deletion_timestamp.is_none())?;
+    let permanent_reason = |state: &ContainerState| match state {
+        ContainerState::Waiting { reason, message }
+            if PERMANENT_WAITING_REASONS.contains(&reason.as_str()) =>
+        {
+            Some(if message.is_empty() {
+                reason.clone()
+            } else {
+                format!("{reason} ({message})")
+            })
+        }
+        _ => None,
+    };
+    let containers = pod.init_containers.iter().chain(&pod.containers);
+    let waiting_reason = containers
+        .into_iter()
+        .find_map(|container| permanent_reason(&container.state))?;
+
+    // The container's last exit says more than the reason why it is waiting.
+    let end = database_container(snapshot, member)
+        .and_then(|container| container.last_termination.as_ref());
+    let end = end.map_or_else(String::new, |end| {
+        format!(
+            "; it ended with exit code {} ({})",
+            end.exit_code, end.reason
+        )
+    });
+    Some(format!("{waiting_reason}{end}"))
+}

@@ -1,0 +1,437 @@
+//! The conditions that must hold before the next step, and the time limits for waiting on them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use crate::decide::can_stop::{PodContext, ReasonWeight, StopReason, StopScope, decide_stop};
+use crate::decide::exit::missing_facts;
+use crate::decide::rules::operations as rules;
+use crate::model::fact::{Fact, SqlObstacle, Why};
+use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::server::{GaleraState, Server};
+use crate::model::snapshot::{Member, Snapshot};
+use crate::model::wsrep::{ClusterStatus, LocalState};
+
+use crate::decide::operation::manager::settings;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Refusal};
+
+/// How long the controller may take to act on a change of the StatefulSet.
+pub const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a graceful shutdown may take: flushing a large buffer pool takes minutes.
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long the members may take to agree on the new membership after one has left.
+pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a member may take to start and join: an SST copies all data.
+pub const JOIN_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// The decision to wait for at most `limit`, for the reason `why`.
+pub fn wait_decision(why: impl Into<String>, limit: Duration) -> Decision {
+    Decision::Wait {
+        why: why.into(),
+        limit,
+    }
+}
+
+/// Checks that every required fact is known.
+///
+/// # Errors
+/// Why the first missing fact is unknown.
+pub fn require_complete_snapshot(snapshot: &Snapshot) -> Result<(), Why> {
+    let Some(gap) = missing_facts(snapshot).required.into_iter().next() else {
+        return Ok(());
+    };
+    Err(match (gap.pod, gap.why) {
+        (None, why) | (_, why @ Why::Forbidden(_)) => why,
+        (Some(pod), why) => Why::Failed(format!("{pod}: {why}")),
+    })
+}
+
+/// Checks that exactly `members` form the only primary component, with this state UUID, and that
+/// all are Synced. The members themselves are compared, not their number, because a second cluster
+/// is Primary and Synced too (safety A7).
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_component(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    verify_component_allowing(snapshot, members, state_uuid, |_| false)
+}
+
+/// Like [`verify_component`], but the group may also contain an arbitrator, which votes and has no
+/// data.
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_component_allowing_arbitrator(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    verify_component_allowing(snapshot, members, state_uuid, |kind| {
+        kind == OtherMemberKind::Arbitrator
+    })
+}
+
+/// Like [`verify_component`], but the group may also contain members outside of the StatefulSet.
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_component_allowing_outsiders(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    verify_component_allowing(snapshot, members, state_uuid, |kind| {
+        matches!(
+            kind,
+            OtherMemberKind::Arbitrator | OtherMemberKind::External
+        )
+    })
+}
+
+fn verify_component_allowing(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+    is_allowed: fn(OtherMemberKind) -> bool,
+) -> Result<(), String> {
+    for ordinal in members {
+        verify_member_synced(snapshot, *ordinal, state_uuid)?;
+    }
+
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let primaries: Vec<_> = groups.primary_components().collect();
+    let [component] = primaries[..] else {
+        return Err("the members do not see each other in one primary component yet".to_owned());
+    };
+
+    if let Some(other) = component
+        .other_members
+        .iter()
+        .find(|other| !is_allowed(other.kind))
+    {
+        return Err(match other.kind {
+            OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
+            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
+                format!(
+                    "the others still count {} as a member",
+                    snapshot.pod_name(ordinal)
+                )
+            }
+            OtherMemberKind::External => {
+                format!(
+                    "{} ({}) is in the group, and is not a pod of the StatefulSet",
+                    other.name, other.address
+                )
+            }
+        });
+    }
+
+    if component.ordinals == *members {
+        Ok(())
+    } else {
+        let names = |set: BTreeSet<&Ordinal>| {
+            set.into_iter()
+                .map(|ordinal| snapshot.pod_name(*ordinal))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        let unexpected = names(component.ordinals.difference(members).collect());
+        let missing = names(members.difference(&component.ordinals).collect());
+        Err(if unexpected.is_empty() {
+            format!("{missing} is not in the primary component")
+        } else {
+            format!("{unexpected} has not left yet")
+        })
+    }
+}
+
+/// Checks that one member is Synced in a primary component with this state UUID, and is neither
+/// desynced nor in a membership change.
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_member_synced(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    let name = snapshot.pod_name(ordinal);
+    let member = snapshot
+        .members
+        .get(&ordinal)
+        .ok_or_else(|| format!("{name} has no pod yet"))?;
+    // The bootstrap pod's name differs from that of the member whose volume it uses.
+    let name = member.pod.as_ref().map_or(name, |pod| pod.name.clone());
+    let server = member
+        .server
+        .known()
+        .map_err(|why| format!("{name}: {why}"))?;
+    let galera = server
+        .galera
+        .as_ref()
+        .ok_or_else(|| format!("{name} runs without Galera"))?;
+
+    let status = &galera.status;
+    if status.cluster_status != ClusterStatus::Primary {
+        return Err(format!("{name} is in no primary component"));
+    }
+    if status.cluster_state_uuid != state_uuid || status.local_state_uuid != state_uuid {
+        return Err(format!(
+            "{name} has the state UUID {}, not {state_uuid}",
+            status.cluster_state_uuid
+        ));
+    }
+    if status.local_state != LocalState::Synced || !status.is_ready {
+        return Err(format!("{name} is {}", status.state_comment));
+    }
+    if status.evs_state.as_deref() != Some("OPERATIONAL") {
+        return Err(format!("{name} is negotiating the membership of the group"));
+    }
+    if galera.desync || status.desync_count.is_some_and(|count| count > 0) {
+        return Err(format!("{name} is desynced"));
+    }
+
+    Ok(())
+}
+
+/// The refusal if a restarted member has bootstrapped a cluster of its own instead of joining the
+/// others, perhaps through its start script. Its view then names no other member, which a network
+/// partition does not cause.
+pub fn refuse_if_bootstrapped_alone(
+    snapshot: &Snapshot,
+    is_restarted: impl Fn(&Ordinal) -> bool,
+) -> Option<Refusal> {
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let mut lone_components = groups
+        .primary_components()
+        .filter(|component| component.ordinals.len() == 1 && component.other_members.is_empty());
+    let ordinal = *lone_components.find_map(|component| {
+        component
+            .ordinals
+            .first()
+            .filter(|ordinal| is_restarted(ordinal))
+    })?;
+
+    (groups.primary_components().count() > 1).then(|| {
+        let name = &snapshot.target.name;
+        let pod = snapshot.pod_name(ordinal);
+        let summary = format!("{pod} bootstrapped a cluster of its own after its restart, instead of joining the others");
+        Refusal::new(&rules::BOOTSTRAPPED_APART, summary)
+            .with_evidence([format!("wsrep_cluster_size on {pod}: 1"), "no other pod is restarted".to_owned()])
+            .suggest_plugin(&format!("status {name}"))
+    })
+}
+
+/// The reasons that `can-stop` has against stopping these pods, ignoring PodDisruptionBudgets and
+/// volumes.
+///
+/// # Errors
+/// There is no reason against the stop, but a required fact is unknown.
+pub fn reasons_against_stop(snapshot: &Snapshot, scope: &StopScope) -> Result<Vec<String>, Why> {
+    let pod_context = PodContext {
+        budgets: Fact::Unknown(Why::NotAsked),
+        local_volumes: Fact::Unknown(Why::NotAsked),
+    };
+    let decision = decide_stop(snapshot, scope, &pod_context);
+
+    let cluster_reasons = decision.cluster_reasons.iter().map(|reason| (None, reason));
+    let all_reasons = || {
+        cluster_reasons.clone().chain(
+            decision
+                .pod_reasons
+                .iter()
+                .flat_map(|(pod, reasons)| reasons.iter().map(move |reason| (Some(pod), reason))),
+        )
+    };
+    let describe = |(pod, reason): (Option<&Ordinal>, &StopReason)| match pod
+        .filter(|_| scope.ordinals.len() > 1)
+    {
+        Some(pod) => format!("{}: {}", snapshot.pod_name(*pod), reason.text),
+        None => reason.text.clone(),
+    };
+
+    let objections: Vec<String> = all_reasons()
+        .filter(|(_, reason)| reason.weight == ReasonWeight::Against)
+        .map(describe)
+        .collect();
+    match all_reasons().find(|(_, reason)| reason.weight == ReasonWeight::Unknown) {
+        Some(unknown) if objections.is_empty() => Err(Why::Failed(describe(unknown))),
+        _ => Ok(objections),
+    }
+}
+
+/// The grace period in seconds for deleting a member's pod. `None`: the pod's own. A server that is
+/// waiting for other members ignores SIGTERM until it gives up, and has nothing to close.
+pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
+    // A hanging server may have open databases, and some file systems do not report their locks.
+    let has_no_socket = matches!(
+        &member.server,
+        Fact::Unknown(Why::NoSql {
+            obstacle: SqlObstacle::NoSocket,
+            ..
+        })
+    );
+    let is_waiting_for_members = has_no_socket
+        && member
+            .files
+            .known()
+            .is_ok_and(|disk| disk.is_awaiting_database_open);
+    is_waiting_for_members.then_some(1)
+}
+
+/// Whether some member is not Synced yet, and every server that does not respond is known to be
+/// starting. If all are Synced at the next check, a message has reached every member in between.
+pub fn is_member_joining(snapshot: &Snapshot) -> bool {
+    let is_starting = |why: &Why| {
+        matches!(
+            why,
+            Why::NotRunning(_)
+                | Why::NoSql {
+                    obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
+                    ..
+                }
+        )
+    };
+    let servers = || {
+        snapshot
+            .expected_members()
+            .map(|(_, member)| member.server.known())
+    };
+    let is_synced = |server: &Server| {
+        server
+            .galera
+            .as_ref()
+            .is_some_and(|galera| galera.status.is_synced())
+    };
+
+    servers().all(|server| server.map_or_else(is_starting, |_| true))
+        && servers().any(|server| !server.is_ok_and(is_synced))
+}
+
+/// Whether a member's pod has to be deleted. This includes a pod that is already stopping, but with
+/// a longer grace period than it needs.
+pub fn should_delete_pod(snapshot: &Snapshot, member: &Member) -> bool {
+    const IMMINENT_DELETION_WINDOW: Duration = Duration::from_secs(3);
+    let is_deletion_imminent = |pod: &Pod| {
+        pod.deletion_timestamp
+            .is_some_and(|until| until <= snapshot.taken_at + IMMINENT_DELETION_WINDOW)
+    };
+    member.pod.as_ref().is_some_and(|pod| {
+        pod.deletion_timestamp.is_none()
+            || (deletion_grace_seconds(member).is_some() && !is_deletion_imminent(pod))
+    })
+}
+
+/// What the server of one ordinal reports about Galera.
+pub fn galera_state_of(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&GaleraState> {
+    match &snapshot.members.get(&ordinal)?.server {
+        Fact::Known(server) => server.galera.as_ref(),
+        Fact::Unknown(_) => None,
+    }
+}
+
+/// The decision to wait if the controller has not acted on the last change yet: the pods may
+/// predate that change.
+pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
+    let set = &snapshot.objects.stateful_set;
+    (set.observed_generation < set.generation).then(|| {
+        wait_decision(
+            "the StatefulSet controller has not seen the last change yet",
+            CONTROLLER_TIMEOUT,
+        )
+    })
+}
+
+/// The highest pod outside of `range`, which the controller is about to stop.
+pub fn pod_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Option<&Pod> {
+    let outside = snapshot
+        .members
+        .iter()
+        .filter(|(ordinal, _)| !range.ordinals().any(|wanted| wanted == **ordinal));
+    outside
+        .filter_map(|(_, member)| member.pod.as_ref())
+        .next_back()
+}
+
+/// Refuses if another client has changed what this operation relies on, or waits if the controller
+/// has not seen the last change.
+pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decision> {
+    let set = &snapshot.objects.stateful_set;
+    let current_range = OrdinalRange::from_stateful_set(set);
+    if !memo.expected_ranges.contains(&current_range) {
+        return Some(Decision::Refuse(changed_range_refusal(
+            snapshot,
+            memo,
+            current_range,
+        )));
+    }
+    if let Some(decision) = settings::check_settings_unchanged(snapshot, memo) {
+        return Some(decision);
+    }
+    if let Some(decision) = wait_for_controller(snapshot) {
+        return Some(decision);
+    }
+
+    (set.update_revision != memo.update_revision).then(|| {
+        let summary = format!(
+            "another client changed the pod template of {} during this operation",
+            snapshot.target.name
+        );
+        Decision::Refuse(
+            Refusal::new(&rules::CHANGED_OUTSIDE, summary).with_evidence([
+                format!(
+                    "status.updateRevision at the beginning: {}",
+                    memo.update_revision
+                ),
+                format!("status.updateRevision now: {}", set.update_revision),
+            ]),
+        )
+    })
+}
+
+fn changed_range_refusal(snapshot: &Snapshot, memo: &Memo, current_range: OrdinalRange) -> Refusal {
+    let written_range = memo
+        .expected_ranges
+        .last()
+        .copied()
+        .unwrap_or(memo.original_range);
+    let describe = |range: OrdinalRange| {
+        format!(
+            "replicas {}, ordinals.start {}",
+            range.replicas, range.start
+        )
+    };
+
+    let name = &snapshot.target.name;
+    let refusal = Refusal::new(
+        &rules::CHANGED_OUTSIDE,
+        format!("another client changed the StatefulSet {name} during this operation; nothing was overwritten"),
+    )
+    .with_evidence([format!("this operation wrote: {}", describe(written_range)), format!("the StatefulSet has now: {}", describe(current_range))]);
+
+    // Suggest the command that reverts the change, in case it was a mistake. Not during a recovery
+    // before the bootstrap: servers may have started by now, and may be the running cluster.
+    let is_before_bootstrap = memo.recovery.belongs_to_recovery() && !memo.has_bootstrapped;
+    let refusal = if current_range.start == written_range.start && !is_before_bootstrap {
+        refusal.suggest_kubectl(&format!(
+            "scale statefulset/{name} --replicas={}",
+            written_range.replicas
+        ))
+    } else {
+        refusal
+    };
+    refusal.suggest_plugin(&format!("operation resume {name}"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,43 @@
+use super::*;
+use crate::model::testing::healthy_galera;
+
+/// A cluster in which one server does not respond, for the reason `why`, and has not opened its
+/// databases.
+fn cluster_with_unresponsive_server(why: Why) -> Snapshot {
+    let mut snapshot = healthy_galera();
+    let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
+    member.server = Fact::Unknown(why);
+    if let Fact::Known(disk) = &mut member.files {
+        disk.is_awaiting_database_open = true;
+    }
+    snapshot
+}
+
+#[test]
+fn only_a_server_waiting_for_members_gets_a_short_grace_period_and_counts_as_joining() {
+    let no_socket = Why::NoSql {
+        obstacle: SqlObstacle::NoSocket,
+        message: String::new(),
+    };
+    let unresponsive = Why::NoSql {
+        obstacle: SqlObstacle::Unresponsive,
+        message: String::new(),
+    };
+
+    for (why, is_waiting_for_members) in [
+        (no_socket, true),
+        (unresponsive, false),
+        (Why::TimedOut(Duration::from_secs(3)), false),
+    ] {
+        let snapshot = cluster_with_unresponsive_server(why);
+        assert_eq!(
+            (
+                deletion_grace_seconds(&snapshot.members[&Ordinal(2)]).is_some(),
+                is_member_joining(&snapshot)
+            ),
+            (is_waiting_for_members, is_waiting_for_members)
+        );
+    }
+
+    assert!(!is_member_joining(&healthy_galera()));
+}

@@ -1,0 +1,8 @@
+//! The conditions that several operations check before they begin, and before a step.
+
+pub mod expected_topology;
+pub mod gates;
+pub mod init_containers;
+pub mod preflight;
+pub mod standby;
+pub mod writable_replicas;

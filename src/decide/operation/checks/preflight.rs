@@ -1,0 +1,521 @@
+//! The common checks before an operation begins.
+
+use crate::decide::rules::{galera, operations as rules};
+use crate::decide::verdict::compute_verdict;
+use crate::model::fact::Why;
+use crate::model::folders::{FolderContents, StorageMedium};
+use crate::model::gitops::GitOps;
+use crate::model::kubernetes::{Claim, Pod, UpdateStrategy};
+use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL};
+use crate::model::names::Ordinal;
+use crate::model::operator::ClusterMode;
+use crate::model::other_controllers::{Autoscaler, OtherControllers};
+use crate::model::snapshot::{Member, Snapshot};
+use crate::model::topology::{Primary, Topology};
+
+use crate::decide::operation::manager;
+use crate::decide::operation::manager::refusals::owner_refusal;
+use crate::decide::operation::manager::rollout::is_rolling_out;
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::goal::{Goal, GoalEffect};
+use crate::decide::operation::primary::primary_move;
+
+/// A check lists the pods of all ordinals below this limit, whether or not they are in the
+/// StatefulSet's range. A pod above the limit that is still stopping would be missed.
+pub const ORDINAL_LIMIT: u32 = 9;
+
+/// What the preflight checks have to know about a request.
+pub struct PreflightRequest {
+    pub goal: Goal,
+    pub target_ordinal: Option<Ordinal>,
+    pub desired_members: Option<u32>,
+    /// The number of members that the user gave for a StatefulSet that is scaled to 0.
+    pub requested_members: Option<u32>,
+    /// Whether Services are pointed to another pod.
+    pub repoints_services: bool,
+    /// The command as the user types it.
+    pub command_line: String,
+}
+
+/// Runs the checks that all operations share, and returns the first refusal.
+pub fn common_refusal(
+    request: &PreflightRequest,
+    snapshot: &Snapshot,
+    custody: &OtherControllers,
+) -> Option<Refusal> {
+    match request.goal.effect() {
+        // These operations change no object that another controller writes.
+        GoalEffect::ReplacesDatabases | GoalEffect::ChangesPvcs => return None,
+        // The selectors of Services are the only such fields that moving the primary changes.
+        GoalEffect::MovesPrimary => {
+            return owner_refusal(request.goal, snapshot)
+                .or_else(|| refuse_reverted_selector(request, snapshot, custody));
+        }
+        GoalEffect::StopsCluster
+        | GoalEffect::BootstrapsCluster
+        | GoalEffect::StopsOrStartsPods
+        | GoalEffect::ChangesOperatorSettings => {}
+    }
+
+    let spec_refusal = || {
+        if request.goal.stops_or_starts_pods() {
+            refuse_unsuitable_set(request, snapshot)
+        } else {
+            None
+        }
+    };
+    refuse_competing_controller(request, snapshot, custody)
+        .or_else(spec_refusal)
+        .or_else(|| refuse_bootstrap_on_restart(request, snapshot))
+        .or_else(|| refuse_kill_at_stop(request, snapshot))
+}
+
+/// The refusal if another controller writes the same fields (safety F3, D6).
+fn refuse_competing_controller(
+    request: &PreflightRequest,
+    snapshot: &Snapshot,
+    custody: &OtherControllers,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let verb = request.goal.command_name();
+    if let Some(refusal) = owner_refusal(request.goal, snapshot) {
+        return Some(refusal);
+    }
+    if let Some(gitops) = custody
+        .gitops
+        .as_ref()
+        .filter(|_| !custody.is_gitops_paused)
+    {
+        return Some(gitops_refusal(
+            request,
+            gitops,
+            &format!("changes of {name}"),
+            "the StatefulSet",
+        ));
+    }
+
+    // If the autoscalers could not be listed, a note in the plan says so.
+    let listed = [
+        &custody.horizontal_autoscalers,
+        &custody.vertical_autoscalers,
+    ]
+    .into_iter()
+    .filter_map(|found| found.known().ok());
+    let autoscalers: Vec<&Autoscaler> = listed.flatten().collect();
+    if autoscalers.is_empty() {
+        return None;
+    }
+
+    let descriptions: Vec<String> = autoscalers
+        .iter()
+        .map(|scaler| scaler.kind_and_name())
+        .collect();
+    let summary = format!(
+        "{} could change the pods of {name} during `{verb}`",
+        descriptions.join(", ")
+    );
+    let refusal = Refusal::new(&rules::AUTOSCALED, summary).with_evidence(
+        descriptions
+            .iter()
+            .map(|scaler| format!("target of {scaler}: StatefulSet {name}")),
+    );
+    Some(autoscalers.iter().fold(refusal, |refusal, scaler| {
+        refusal.suggest_kubectl(&scaler.pause_arguments())
+    }))
+}
+
+/// The refusal if a GitOps tool would revert a Service's selector. Clients would then reach the old
+/// primary again, which is read-only.
+fn refuse_reverted_selector(
+    request: &PreflightRequest,
+    snapshot: &Snapshot,
+    custody: &OtherControllers,
+) -> Option<Refusal> {
+    if !request.repoints_services
+        || custody.is_gitops_paused
+        || manager::manager_sets_roles(snapshot)
+    {
+        return None;
+    }
+
+    let mut primary_services = primary_move::single_pod_services(snapshot).ok()?;
+    if let Topology::Replication {
+        primary: Primary::Pod(primary),
+    } = Topology::from_snapshot(snapshot)
+    {
+        primary_services.retain(|ordinal, _| *ordinal == primary);
+    }
+
+    let primary_services: Vec<String> = primary_services.into_values().flatten().collect();
+    let mut services = snapshot
+        .objects
+        .services
+        .known()
+        .ok()?
+        .iter()
+        .filter(|service| {
+            // The selector of a Service that selects a role stays as it is.
+            primary_services.contains(&service.name)
+                && [POD_NAME_LABEL, POD_INDEX_LABEL]
+                    .iter()
+                    .any(|key| service.selector.contains_key(*key))
+        });
+    let (name, gitops) =
+        services.find_map(|service| Some((&service.name, service.gitops.as_ref()?)))?;
+
+    Some(gitops_refusal(
+        request,
+        gitops,
+        &format!("the new selector of Service {name}"),
+        &format!("Service {name}"),
+    ))
+}
+
+/// The refusal because a GitOps tool would revert `change`. `object` is the object that the tool
+/// applies.
+fn gitops_refusal(
+    request: &PreflightRequest,
+    gitops: &GitOps,
+    change: &str,
+    object: &str,
+) -> Refusal {
+    let verb = request.goal.command_name();
+    let (tool, evidence, pause_command) = match gitops {
+        GitOps::Argo(application) => (
+            format!("the Argo CD application {application}"),
+            format!("tracking of {object}: {application}"),
+            format!(
+                "patch application {application} -n argocd --type merge -p {{\"spec\":{{\"syncPolicy\":null}}}}"
+            ),
+        ),
+        GitOps::Flux {
+            kind,
+            name,
+            namespace,
+        } => (
+            format!("Flux ({kind} {name})"),
+            format!("labels of {object}: {kind} {name} in namespace {namespace}"),
+            format!(
+                "patch {kind} {name} -n {namespace} --type merge -p {{\"spec\":{{\"suspend\":true}}}}"
+            ),
+        ),
+    };
+
+    Refusal::new(
+        &rules::GITOPS,
+        format!("{tool} would revert {change} during `{verb}`"),
+    )
+    .with_evidence([evidence])
+    .suggest_kubectl(&pause_command)
+    .suggest_plugin(&format!("{} --gitops-paused", request.command_line))
+}
+
+/// The update strategy under which every new pod gets the newest revision.
+const UNPARTITIONED_ROLLING_UPDATE: UpdateStrategy = UpdateStrategy::RollingUpdate { partition: 0 };
+
+fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -> Refusal {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    let verb = request.goal.command_name();
+    let summary = format!(
+        "a rollout of {name} is unfinished: pods could return with another revision after `{verb}`"
+    );
+    let refusal = Refusal::new(&rules::ROLLOUT, summary).with_evidence([
+        format!("status.currentRevision: {}", set.current_revision),
+        format!("status.updateRevision: {}", set.update_revision),
+    ]);
+
+    if !request.goal.elects_bootstrap_node() {
+        // `rollout status` fails with OnDelete, and reports a partitioned rollout as complete.
+        return match set.update_strategy {
+            UNPARTITIONED_ROLLING_UPDATE => {
+                refusal.suggest_kubectl(&format!("rollout status sts {name}"))
+            }
+            UpdateStrategy::OnDelete if manager::declared_mode(snapshot).is_some() => {
+                refusal.suggest_plugin(&format!("wait {name} --for=healthy"))
+            }
+            _ => refusal.suggest_plugin(&format!("upgrade {name}")),
+        };
+    }
+
+    // The rollout cannot finish while no server runs, so all members have to get the newest
+    // revision.
+    let pods: Vec<&Pod> = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref())
+        .collect();
+    let revision_of = |pod: &&Pod| pod.revision.clone().unwrap_or_else(|| "unknown".to_owned());
+    let refusal = refusal.with_evidence(
+        pods.iter()
+            .map(|pod| format!("revision of {}: {}", pod.name, revision_of(pod))),
+    );
+
+    let refusal = match set.update_strategy {
+        UpdateStrategy::RollingUpdate { .. } => {
+            // A merge patch works with and without an existing `rollingUpdate`.
+            let change = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#;
+            refusal.suggest_kubectl(&format!(
+                "patch statefulset {name} --type=merge -p {change}"
+            ))
+        }
+        UpdateStrategy::OnDelete => {
+            let outdated_pods = pods
+                .iter()
+                .filter(|pod| pod.revision.as_ref() != Some(&set.update_revision));
+            let outdated_pods: Vec<&str> = outdated_pods.map(|pod| pod.name.as_str()).collect();
+            refusal.suggest_kubectl(&format!("delete pod {}", outdated_pods.join(" ")))
+        }
+    };
+    refusal.suggest_plugin(&request.command_line)
+}
+
+/// The refusal if the StatefulSet's own spec or status rules out the operation.
+fn refuse_unsuitable_set(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
+    let goal = request.goal;
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    let verb = goal.command_name();
+
+    if set.deletion_timestamp.is_some() {
+        return Some(Refusal::new(
+            &rules::SET_BEING_DELETED,
+            format!("the StatefulSet {name} is being deleted"),
+        ));
+    }
+    if !set.layout.bootstrap_switches.is_empty() {
+        return Some(
+            Refusal::new(
+                &rules::TEMPLATE_BOOTSTRAPS,
+                format!("the pod template of {name} bootstraps a new cluster at every start"),
+            )
+            .with_evidence(
+                set.layout
+                    .bootstrap_switches
+                    .iter()
+                    .map(|switch| format!("pod template: {switch}")),
+            ),
+        );
+    }
+
+    let members = request.requested_members.unwrap_or(set.replicas);
+    if set.start_ordinal.saturating_add(members) > ORDINAL_LIMIT {
+        let summary = format!(
+            "{name} has an ordinal above {}, which `{verb}` does not support",
+            ORDINAL_LIMIT - 1
+        );
+        return Some(
+            Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, summary)
+                .with_evidence([format!("replicas: {members}")]),
+        );
+    }
+
+    // A replica can keep mariadb-operator from finishing a rollout. It then has to be rebuilt, and
+    // gets the newest revision.
+    let may_block_rollout =
+        goal == Goal::Rebuild && manager::declared_mode(snapshot) == Some(ClusterMode::Replication);
+    let completes_rollout = (goal.elects_bootstrap_node() || goal == Goal::PhysicalRestore)
+        && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE;
+    if goal != Goal::Upgrade && is_rolling_out(snapshot) && !completes_rollout && !may_block_rollout
+    {
+        return Some(unfinished_rollout_refusal(request, snapshot));
+    }
+
+    refuse_unsafe_storage(request, snapshot)
+}
+
+/// The refusal if the data would be deleted with its pod, might not be found by the next pod, or
+/// cannot be read by a helper pod.
+fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    let verb = request.goal.command_name();
+    let ordinals = || {
+        snapshot
+            .members
+            .keys()
+            .copied()
+            .chain([Ordinal(set.start_ordinal)])
+    };
+    if let Some((pod, folder)) = ordinals().find_map(|ordinal| {
+        Some((
+            snapshot.pod_name(ordinal),
+            snapshot.folder_lost_with_pod(ordinal)?,
+        ))
+    }) {
+        let summary = format!(
+            "the {} of {name} is deleted together with its pod",
+            folder.contents
+        );
+        let evidence = format!("{} in {pod} is on: {}", folder.path, folder.medium);
+        let advice = format!(
+            "to keep the data: take a backup, and mount a PersistentVolumeClaim at {}",
+            folder.path
+        );
+        return Some(Refusal::new(&rules::NO_CLAIM, summary).with_evidence([evidence, advice]));
+    }
+
+    let needs_pvcs = !matches!(request.goal, Goal::Restart | Goal::Upgrade);
+    let folder = ordinals()
+        .flat_map(|ordinal| snapshot.server_folders(ordinal))
+        .find(|folder| match folder.medium {
+            StorageMedium::HostPath { is_pinned, .. } => needs_pvcs || !is_pinned,
+            StorageMedium::Remote(_) => needs_pvcs && folder.contents == FolderContents::Data,
+            StorageMedium::Claim(_)
+            | StorageMedium::PodVolume(_)
+            | StorageMedium::ContainerLayer => false,
+        })?;
+
+    let evidence = format!("{} is on: {}", folder.path, folder.medium);
+    if needs_pvcs {
+        let summary = format!(
+            "{verb} reads data directories on PersistentVolumeClaims, and {name} has its data elsewhere"
+        );
+        let refusal = Refusal::new(&rules::NO_CLAIM, summary).with_evidence([evidence]);
+        let is_single_server_stop = request.goal == Goal::Stop && set.replicas == 1;
+        // A single server has no other member to be compared with before it starts again.
+        return Some(if is_single_server_stop {
+            refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas=0"))
+        } else {
+            refusal
+        });
+    }
+
+    let summary = format!("a pod of {name} may start on another node, without its data");
+    let refusal = Refusal::new(&rules::NO_CLAIM, summary).with_evidence([evidence]);
+    let node = snapshot
+        .members
+        .values()
+        .find_map(|member| member.pod.as_ref()?.node.as_ref())
+        .filter(|_| set.replicas == 1);
+    Some(match node {
+        Some(node) => refusal.suggest_kubectl(&format!(
+            "patch statefulset {name} --type=merge -p \
+             {{\"spec\":{{\"template\":{{\"spec\":{{\"nodeSelector\":{{\"kubernetes.io/hostname\":\"{node}\"}}}}}}}}}}"
+        )),
+        None => refusal,
+    })
+}
+
+/// The refusal if a pod would bootstrap a cluster of its own at its next start, perhaps because of
+/// a file that an init container writes. The files of a member that is not running cannot be
+/// checked.
+fn refuse_bootstrap_on_restart(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
+    if !matches!(request.goal, Goal::Restart | Goal::Upgrade | Goal::Rebuild)
+        || snapshot.objects.stateful_set.replicas < 2
+    {
+        return None;
+    }
+
+    let switch = &galera::BOOTSTRAP_SWITCH;
+    let finding = compute_verdict(snapshot)
+        .findings
+        .into_iter()
+        .find(|finding| finding.rule.code == switch.code)?;
+    if request
+        .target_ordinal
+        .is_some_and(|ordinal| !finding.pods.contains(&snapshot.pod_name(ordinal)))
+    {
+        return None;
+    }
+
+    let pods = finding.pods.join(", ");
+    let summary = format!(
+        "at the next start {pods} would bootstrap a new cluster instead of joining the others"
+    );
+    Some(Refusal {
+        summary,
+        ..Refusal::from_finding(&finding)
+    })
+}
+
+/// The refusal if servers would be killed instead of shut down. The other members treat a killed
+/// Galera member as failed. With two members, the other one then loses quorum and is no longer
+/// Ready, and under `OrderedReady` the StatefulSet does not recreate the first pod. After a stop of
+/// all members, it is unknown which one has all data.
+fn refuse_kill_at_stop(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let needs_graceful_shutdown = match request.goal {
+        Goal::Stop => true,
+        Goal::Restart | Goal::Upgrade | Goal::Rebuild => set.replicas == 2,
+        Goal::Scale => {
+            set.replicas > 1 && request.desired_members.is_some_and(|members| members < 2)
+        }
+        _ => false,
+    };
+    if !needs_graceful_shutdown
+        || set.layout.has_pre_stop_hook
+        || Topology::from_snapshot(snapshot) != Topology::Galera
+    {
+        return None;
+    }
+
+    let is_killed = |member: &Member| {
+        member
+            .files
+            .known()
+            .is_ok_and(|disk| disk.is_killed_at_stop)
+    };
+    let (killed_ordinal, _) = snapshot
+        .members
+        .iter()
+        .find(|(_, member)| is_killed(member))?;
+
+    let summary = format!(
+        "the servers of {} would be killed instead of being shut down",
+        set.name
+    );
+    let evidence = format!(
+        "process 1 of {}: it is not the server, and does not react to SIGTERM",
+        snapshot.pod_name(*killed_ordinal)
+    );
+    Some(Refusal::new(&rules::KILLED_AT_STOP, summary).with_evidence([evidence]))
+}
+
+/// The refusal if a PVC would be deleted as soon as its pod stops (safety B2, B11).
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn refuse_pending_pvc_deletion(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
+    refuse_pending_pvc_deletion_for(snapshot, |_| true)
+}
+
+/// Like [`refuse_pending_pvc_deletion`], but only for the ordinals that `is_selected` accepts.
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn refuse_pending_pvc_deletion_for(
+    snapshot: &Snapshot,
+    is_selected: impl Fn(Ordinal) -> bool,
+) -> Result<Option<Refusal>, Why> {
+    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let selected_claims = claims.iter().filter(|claim| {
+        snapshot
+            .objects
+            .stateful_set
+            .ordinal_of_claim(&claim.name)
+            .is_some_and(&is_selected)
+    });
+    let doomed_claims: Vec<&Claim> = selected_claims
+        .filter(|claim| claim.deletion_timestamp.is_some() || claim.owner_pod.is_some())
+        .collect();
+    if doomed_claims.is_empty() {
+        return Ok(None);
+    }
+
+    let names: Vec<&str> = doomed_claims
+        .iter()
+        .map(|claim| claim.name.as_str())
+        .collect();
+    let evidence = doomed_claims.iter().map(|claim| match &claim.owner_pod {
+        Some(pod) => format!("metadata.ownerReferences of PVC {}: Pod {pod}", claim.name),
+        None => format!("metadata.deletionTimestamp of PVC {}: set", claim.name),
+    });
+    let summary = format!(
+        "Kubernetes deletes the PVC {} and its data when the pod stops",
+        names.join(", ")
+    );
+    Ok(Some(
+        Refusal::new(&rules::CLAIM_BEING_DELETED, summary).with_evidence(evidence),
+    ))
+}

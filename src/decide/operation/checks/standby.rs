@@ -1,0 +1,67 @@
+//! Refuses to restore a standby, a cluster that replicates from another one. Its data would differ
+//! from that of its source, and what replication writes during the restore would be lost.
+
+use crate::decide::finding::NextCommand;
+use crate::decide::rules::restore::STANDBY;
+use crate::model::replica::ReplicationChannel;
+use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::Refusal;
+
+/// The refusal to restore a standby. `None`: the cluster is not known to be one.
+pub fn standby_refusal(snapshot: &Snapshot) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    if let Some(primary) = manager::primary_cluster(snapshot) {
+        let summary = format!(
+            "{name} is a standby of the cluster {primary}: restore that one, or first set spec.multiCluster.primary of {name} to {name}"
+        );
+        return Some(Refusal::new(&STANDBY, summary));
+    }
+
+    let summary = format!(
+        "{name} replicates from another cluster: restore that one, or first end this replication for good"
+    );
+    let mut refusal = Refusal::new(&STANDBY, summary);
+    for (ordinal, member) in &snapshot.members {
+        let Ok(server) = member.server.known() else {
+            continue;
+        };
+        let pod = snapshot.pod_name(*ordinal);
+        // Galera members need no channel between them.
+        let has_external_source = |channel: &&ReplicationChannel| {
+            server.galera.is_some()
+                || matches!(
+                    resolve_channel_source(snapshot, *ordinal, channel),
+                    ReplicationSource::Outside { .. }
+                )
+        };
+        for channel in server.channels.iter().filter(has_external_source) {
+            let source = format!(
+                "{pod} replicates from {}:{}",
+                channel.source_host, channel.source_port
+            );
+            refusal = refusal
+                .with_evidence([source])
+                .with_commands(vec![NextCommand::sql_write(
+                    name,
+                    &pod,
+                    &detach_statements(channel),
+                )]);
+        }
+    }
+
+    (!refusal.evidence.is_empty()).then_some(refusal)
+}
+
+fn detach_statements(channel: &ReplicationChannel) -> String {
+    let name = match channel.name.as_str() {
+        "" => String::new(),
+        name => format!(" '{}'", name.replace('\\', "\\\\").replace('\'', "''")),
+    };
+    format!("STOP SLAVE{name}; RESET SLAVE{name} ALL")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,89 @@
+//! Replicas whose own configuration leaves `read_only` off: after a restart they accept writes,
+//! whatever they did before.
+
+use crate::decide::rules::operations as rules;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::expected_topology::{ExpectedTopology, responding_server};
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::Refusal;
+
+/// Whether a server is writable after a start. mariadb-operator makes its replicas read-only
+/// itself.
+pub fn starts_writable(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    let files = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.files.known().ok());
+    !manager::manager_sets_roles(snapshot)
+        && files.is_some_and(|disk| disk.starts_read_only == Some(false))
+}
+
+/// The refusal to replace `pending_pods` if one of them is a read-only replica that would be
+/// writable afterwards.
+pub fn refuse_if_replica_turns_writable(
+    snapshot: &Snapshot,
+    topology: ExpectedTopology,
+    pending_pods: &[Ordinal],
+) -> Option<Refusal> {
+    let turns_writable = |ordinal: &&Ordinal| {
+        topology.is_replica(**ordinal)
+            && responding_server(snapshot, **ordinal).is_some_and(|server| server.read_only)
+            && starts_writable(snapshot, **ordinal)
+    };
+    let pods: Vec<String> = pending_pods
+        .iter()
+        .filter(turns_writable)
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+        .collect();
+    let (first, others) = pods.split_first()?;
+
+    let summary = if others.is_empty() {
+        format!("{first} is a read-only replica and would accept writes after its restart")
+    } else {
+        format!(
+            "{} are read-only replicas and would accept writes after their restart",
+            pods.join(", ")
+        )
+    };
+    let evidence = pods
+        .iter()
+        .map(|pod| format!("read_only at the next start of {pod}, by its configuration: OFF"));
+    Some(
+        Refusal::new(&rules::REPLICA_RESTARTS_WRITABLE, summary)
+            .with_evidence(evidence)
+            .suggest_plugin("explain MDB742"),
+    )
+}
+
+/// The warning before a restart of replicas that are writable, and will be again.
+pub fn writable_replicas_note(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<String> {
+    let is_writable_replica = |ordinal: &Ordinal| {
+        topology.is_replica(*ordinal)
+            && !manager::manager_sets_roles(snapshot)
+            && responding_server(snapshot, *ordinal).is_some_and(|server| !server.read_only)
+    };
+    let pods: Vec<String> = snapshot
+        .objects
+        .stateful_set
+        .desired_ordinals()
+        .filter(is_writable_replica)
+        .map(|ordinal| snapshot.pod_name(ordinal))
+        .collect();
+
+    let primary = topology.primary().map_or_else(
+        || "the primary".to_owned(),
+        |primary| snapshot.pod_name(primary),
+    );
+    (!pods.is_empty()).then(|| {
+        format!(
+            "read_only is OFF on {}, as configured, and stays so. Clients must write to {primary} only: no other server gets what is \
+             written on a replica.",
+            pods.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests;

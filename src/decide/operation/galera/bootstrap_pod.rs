@@ -1,0 +1,135 @@
+//! The bootstrap pod: it runs outside of the StatefulSet and bootstraps the cluster on the volume
+//! of one ordinal. Only this pod has the bootstrap switch (safety A6).
+
+use serde_json::{Value, json};
+
+use crate::decide::helper::server_option::{ServerOption, inject_server_option};
+use crate::decide::helper::variables::set_pod_name_variables;
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Ordinal;
+
+/// The name of the bootstrap pod of an ordinal. No StatefulSet adopts a pod with such a name.
+#[must_use]
+pub fn bootstrap_pod_name(set_name: &str, ordinal: Ordinal) -> String {
+    format!("{}-bootstrap", ordinal.pod_name(set_name))
+}
+
+/// A readiness gate that is never satisfied, so the pod is never Ready. Only Services that publish
+/// unready addresses route to it.
+const HOLD_TRAFFIC_GATE: &str = "kubectl-mariadb/traffic";
+/// The label that marks a bootstrap pod. Its value is the name of the StatefulSet.
+pub const BOOTSTRAP_POD_LABEL: &str = "kubectl-mariadb/bootstrap";
+
+/// Builds the bootstrap pod from the pod template, with the same containers, the host name by which
+/// the other members find it, and the volumes of its ordinal. No StatefulSet adopts it, and its
+/// containers are not restarted. With `holds_traffic`, it is never Ready. `server_option` is passed
+/// to its server.
+///
+/// # Errors
+/// Why the pod cannot be built, as one sentence.
+pub fn build_bootstrap_pod(
+    set: &StatefulSet,
+    template: &Value,
+    ordinal: Ordinal,
+    holds_traffic: bool,
+    server_option: ServerOption,
+) -> Result<Value, String> {
+    build_bootstrap_pod_as_host(
+        set,
+        template,
+        (ordinal, ordinal),
+        holds_traffic,
+        server_option,
+    )
+}
+
+/// Like [`build_bootstrap_pod`], but with the volumes of `ordinal` and the host name and labels of
+/// `host`.
+///
+/// # Errors
+/// Why the pod cannot be built, as one sentence.
+pub fn build_bootstrap_pod_as_host(
+    set: &StatefulSet,
+    template: &Value,
+    (ordinal, host): (Ordinal, Ordinal),
+    holds_traffic: bool,
+    server_option: ServerOption,
+) -> Result<Value, String> {
+    let host_name = host.pod_name(&set.name);
+    let mut labels = template["metadata"]["labels"].clone();
+    if !labels.is_object() {
+        return Err("the pod template has no labels".to_owned());
+    }
+    labels["statefulset.kubernetes.io/pod-name"] = json!(host_name);
+    labels["apps.kubernetes.io/pod-index"] = json!(host.to_string());
+    labels[BOOTSTRAP_POD_LABEL] = json!(set.name);
+
+    let mut annotations = template["metadata"]["annotations"].clone();
+    if !annotations.is_object() {
+        annotations = json!({});
+    }
+
+    let mut spec = template["spec"].clone();
+    spec["restartPolicy"] = json!("Never");
+    spec["hostname"] = json!(host_name);
+    spec["subdomain"] = json!(set.service_name);
+    spec["volumes"] = json!(bootstrap_pod_volumes(
+        set,
+        &spec,
+        &ordinal.pod_name(&set.name)
+    ));
+    if holds_traffic {
+        let gates = spec["readinessGates"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .cloned();
+        spec["readinessGates"] = gates
+            .chain([json!({"conditionType": HOLD_TRAFFIC_GATE})])
+            .collect();
+    }
+
+    for kind in ["containers", "initContainers"] {
+        spec.get_mut(kind)
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+            .for_each(|container| set_pod_name_variables(container, &host_name));
+    }
+    inject_server_option(set, &mut annotations, &mut spec, server_option)?;
+
+    // The StatefulSet must not be the controller, or the pod would be a member. As a plain owner,
+    // it makes the garbage collector delete the pod with it.
+    let owner =
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": set.name, "uid": set.uid});
+    Ok(json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {
+            "name": bootstrap_pod_name(&set.name, ordinal), "labels": labels, "annotations": annotations, "ownerReferences": [owner],
+        },
+        "spec": spec,
+    }))
+}
+
+fn bootstrap_pod_volumes(set: &StatefulSet, spec: &Value, pod_name: &str) -> Vec<Value> {
+    let claims = set.claim_templates.iter();
+    let claims =
+        claims.map(|template| json!({"name": template, "persistentVolumeClaim": {"claimName": format!("{template}-{pod_name}")}}));
+
+    let is_claim = |volume: &&Value| {
+        set.claim_templates
+            .iter()
+            .any(|template| volume["name"] == template.as_str())
+    };
+    let other_volumes = spec["volumes"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|volume| !is_claim(volume))
+        .cloned();
+
+    claims.chain(other_volumes).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,830 @@
+//! The steps from a stopped Galera cluster to a running one. The bootstrap node starts in a pod
+//! outside of the StatefulSet (safety A6). The StatefulSet starts the members above it, or those
+//! below, one by one. Then the bootstrap pod shuts down, and the StatefulSet starts the rest,
+//! including the bootstrap node (safety A7, A8).
+//!
+//! The bootstrap node is chosen elsewhere: [`super::start`] takes it from the record of a stop,
+//! [`super::recover`] elects it.
+
+use std::collections::BTreeSet;
+
+use crate::decide::helper::TrialResult;
+use crate::decide::recover::{RecoveryRoute, choose_recovery_route};
+use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+use crate::decide::rules::operations as rules;
+use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::grastate::Grastate;
+use crate::model::kubernetes::{ContainerState, Pod};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::wsrep::ClusterStatus;
+
+use super::bootstrap_pod::bootstrap_pod_name;
+use super::hold_traffic::pause_for_data_check_step;
+use super::recover::{grastates_at_start, steps_to_read_data_directories};
+use super::single_member::{self, is_single_member};
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, galera_state_of, pod_outside_range,
+    verify_component_allowing_outsiders, wait_decision,
+};
+use crate::decide::operation::checks::init_containers::decide_after_blocked_start;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::OperationSummary;
+use crate::decide::operation::plan::stop_record::{BootstrapNode, StoppedGrastate};
+use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::rebuild::volume;
+
+/// The bootstrap pod, if it exists.
+fn find_bootstrap_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
+    let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;
+    (pod.name == bootstrap_pod_name(&snapshot.target.name, ordinal)).then_some(pod)
+}
+
+/// Decides what to do once the bootstrap node was started, including the cleanup steps. `None`: it
+/// was not started yet.
+pub fn decide_after_bootstrap(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Option<Decision> {
+    Some(
+        decide_until_all_joined(snapshot, memo, bootstrap_node, current_range)?
+            .with_steps_appended(cleanup_steps(snapshot, memo)),
+    )
+}
+
+/// Decides what to do until all members are running again. `None`: the bootstrap node was not
+/// started yet.
+fn decide_until_all_joined(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Option<Decision> {
+    if is_single_member(memo) {
+        return single_member::decide_after_single_start(snapshot, bootstrap_node, current_range);
+    }
+
+    let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal);
+    if pod.is_none() && start_program_bootstraps(memo) {
+        return decide_after_joint_start(snapshot, memo, bootstrap_node, current_range);
+    }
+    if let Some(pod) = pod.filter(|pod| pod.deletion_timestamp.is_some()) {
+        return Some(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+    if let Some(decision) =
+        pod.and_then(|pod| decide_after_blocked_start(snapshot, memo, bootstrap_node.ordinal, pod))
+    {
+        return Some(decision);
+    }
+
+    if pod.is_some_and(|pod| describe_server_exit(snapshot, pod).is_none()) {
+        return Some(decide_with_bootstrap_pod(
+            snapshot,
+            memo,
+            bootstrap_node,
+            current_range,
+        ));
+    }
+    if current_range.replicas == 0 && pod.is_some() {
+        return Some(decide_after_primary_lost(
+            snapshot,
+            memo,
+            bootstrap_node,
+            current_range,
+            pod,
+        ));
+    }
+
+    if let Some(stopping_pod) = pod_outside_range(snapshot, current_range)
+        .filter(|stopping_pod| pod.is_none_or(|pod| pod.name != stopping_pod.name))
+    {
+        return Some(wait_decision(
+            format!("{} is stopping", stopping_pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+    (current_range.replicas > 0)
+        .then(|| decide_without_bootstrap_pod(snapshot, memo, bootstrap_node, current_range, pod))
+}
+
+/// Whether the trial showed that the pods' start program starts no server until all members have
+/// reported. Such a program chooses the bootstrap node itself, from the state files, which are
+/// written beforehand.
+const fn start_program_bootstraps(memo: &Memo) -> bool {
+    matches!(memo.trial_result, Some(TrialResult::Inconclusive(_))) && !memo.has_bootstrapped
+}
+
+/// Decides what to do after all members were started at once. `None`: no member was started yet.
+fn decide_after_joint_start(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Option<Decision> {
+    if let Some(pod) = pod_outside_range(snapshot, current_range) {
+        return Some(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+
+    (current_range.replicas > 0).then(|| {
+        match verify_component_allowing_outsiders(
+            snapshot,
+            &memo.original_range.ordinals().collect(),
+            bootstrap_node.state_uuid,
+        ) {
+            Ok(()) => Decision::Done,
+            Err(why) => wait_decision(why, JOIN_TIMEOUT),
+        }
+    })
+}
+
+/// Decides what to do after the server in the bootstrap pod has ended. The other members serve
+/// without it until all are back (safety A8). `ended_pod` is the bootstrap pod, if it still exists.
+fn decide_without_bootstrap_pod(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+    ended_pod: Option<&Pod>,
+) -> Decision {
+    let limit = if current_range
+        == joiner_range(memo, bootstrap_node, max_joiner_count(memo, bootstrap_node))
+    {
+        CONVERGENCE_TIMEOUT
+    } else {
+        JOIN_TIMEOUT
+    };
+
+    match verify_component_allowing_outsiders(
+        snapshot,
+        &current_range.ordinals().collect(),
+        bootstrap_node.state_uuid,
+    ) {
+        Ok(()) => {
+            let mut steps = Vec::new();
+            if let Some(pod) = ended_pod {
+                steps.push(delete_ended_pod_step(pod, bootstrap_node));
+            }
+            steps.extend(steps_to_full_range(snapshot, memo, current_range));
+            if steps.is_empty() {
+                Decision::Done
+            } else {
+                Decision::Proceed(Plan {
+                    steps,
+                    ..Plan::default()
+                })
+            }
+        }
+        Err(why)
+            if GaleraComponents::from_snapshot(snapshot)
+                .primary_components()
+                .next()
+                .is_some() =>
+        {
+            restart_disconnected_joiner(snapshot, memo, current_range)
+                .unwrap_or_else(|| wait_decision(why, limit))
+        }
+        Err(_) => {
+            decide_after_primary_lost(snapshot, memo, bootstrap_node, current_range, ended_pod)
+        }
+    }
+}
+
+/// Decides what to do when no member is Primary any more. Clients may have written in the meantime,
+/// so the earlier election is void: all data directories are read again, and a new election follows
+/// (safety A8).
+fn decide_after_primary_lost(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+    ended_pod: Option<&Pod>,
+) -> Decision {
+    if let Some(pod) = ended_pod.filter(|_| memo.has_discarded_election) {
+        return Decision::Refuse(repeated_failure_refusal(snapshot, Some(pod)));
+    }
+
+    if current_range.replicas > 0 {
+        match choose_recovery_route(snapshot) {
+            RecoveryRoute::Wait {
+                reason, timeout, ..
+            } => return wait_decision(reason, timeout),
+            RecoveryRoute::Refused(finding) if finding.rule == &PRIMARY_UNCERTAIN => {
+                return wait_decision(finding.summary, CONVERGENCE_TIMEOUT);
+            }
+            RecoveryRoute::Refused(finding) => {
+                return Decision::Refuse(Refusal::from_finding(&finding));
+            }
+            RecoveryRoute::NotNeeded
+            | RecoveryRoute::Rebuild(_)
+            | RecoveryRoute::Bootstrap { .. } => {}
+        }
+    }
+
+    if memo.has_discarded_election {
+        return Decision::Refuse(repeated_failure_refusal(snapshot, None));
+    }
+
+    let mut steps = Vec::new();
+    if current_range.replicas > 0 {
+        let description = "set replicas to 0: no member is Primary any more, and no server may start during the next steps";
+        steps.push(Step {
+            undo_action: None,
+            ..Step::change_range(
+                "stop every pod again",
+                description,
+                current_range,
+                current_range.with_replicas(0),
+            )
+        });
+    }
+    steps.extend(steps_to_repeat_election(
+        memo,
+        ended_pod.map(|_| bootstrap_node.ordinal),
+    ));
+    Decision::Proceed(Plan {
+        steps,
+        ..Plan::default()
+    })
+}
+
+/// The steps that discard the election and read the data directories again. `ended_bootstrap_pod`
+/// is the ordinal whose bootstrap pod still exists.
+pub fn steps_to_repeat_election(memo: &Memo, ended_bootstrap_pod: Option<Ordinal>) -> Vec<Step> {
+    let description = "discard the election: the server of the bootstrap node has ended, and no member is Primary";
+    let mut steps = vec![Step::new(
+        "begin again",
+        description,
+        Action::DiscardElection {
+            ended_bootstrap_pod,
+        },
+    )];
+    steps.extend(steps_to_read_data_directories(
+        memo.original_range.ordinals().collect(),
+    ));
+    steps
+}
+
+/// The refusal after the cluster was lost twice following its bootstrap: another attempt would end
+/// the same way. `pod` is the bootstrap pod, if its server has ended.
+fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = match pod {
+        Some(pod) => format!(
+            "the server in {} has ended again, and no other member is Primary",
+            pod.name
+        ),
+        None => format!(
+            "{name} was bootstrapped twice, and each time no member was Primary any more soon after"
+        ),
+    };
+
+    let refusal = Refusal::new(&rules::BOOTSTRAP_ENDED, summary);
+    let refusal = match pod {
+        Some(pod) => refusal
+            .with_evidence(describe_server_exit(snapshot, pod))
+            .suggest_kubectl(&format!("logs {}", pod.name)),
+        None => refusal.suggest_plugin(&format!("status {name}")),
+    };
+    refusal.suggest_plugin(&format!("operation resume {name}"))
+}
+
+/// The range of the StatefulSet while the bootstrap pod runs: `joiner_count` of the members above
+/// the bootstrap node, or of those below it if there are more of them.
+pub fn joiner_range(memo: &Memo, bootstrap_node: BootstrapNode, joiner_count: u32) -> OrdinalRange {
+    let bootstrap_ordinal = bootstrap_node.ordinal.0;
+    let count_above = members_above_bootstrap_node(memo, bootstrap_node);
+    let lowest = lowest_joiner_ordinal(memo);
+    let start = if count_above >= bootstrap_ordinal.saturating_sub(lowest) {
+        bootstrap_ordinal + 1
+    } else {
+        lowest
+    };
+
+    OrdinalRange {
+        start,
+        replicas: joiner_count,
+    }
+}
+
+/// The lowest ordinal that can run beside the bootstrap pod. The ordinal whose host name it has
+/// borrowed cannot.
+fn lowest_joiner_ordinal(memo: &Memo) -> u32 {
+    memo.recovery
+        .borrowed_host
+        .map_or(memo.original_range.start, |host| host.0 + 1)
+}
+
+fn members_above_bootstrap_node(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
+    (memo.original_range.start + memo.original_range.replicas)
+        .saturating_sub(bootstrap_node.ordinal.0 + 1)
+}
+
+/// How many members can join while the bootstrap pod runs.
+pub fn max_joiner_count(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
+    members_above_bootstrap_node(memo, bootstrap_node).max(
+        bootstrap_node
+            .ordinal
+            .0
+            .saturating_sub(lowest_joiner_ordinal(memo)),
+    )
+}
+
+/// Describes how the pod's server ended, if it has. Other containers may end at any time, because
+/// nothing restarts them in the bootstrap pod.
+fn describe_server_exit(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
+    let name = &snapshot.objects.stateful_set.layout.server_container;
+    match &pod
+        .containers
+        .iter()
+        .find(|container| container.name == *name)?
+        .state
+    {
+        ContainerState::Terminated(end) => Some(format!(
+            "container {name}: {} (exit code {})",
+            end.reason, end.exit_code
+        )),
+        _ => None,
+    }
+}
+
+fn delete_ended_pod_step(pod: &Pod, bootstrap_node: BootstrapNode) -> Step {
+    let description = format!("delete the pod {}: its server has ended", pod.name);
+    Step::new(
+        format!("remove {}", pod.name),
+        description,
+        Action::DeleteBootstrapPod {
+            ordinal: bootstrap_node.ordinal,
+        },
+    )
+}
+
+fn decide_with_bootstrap_pod(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Decision {
+    if let Some(step) = stop_second_cluster_step(snapshot, bootstrap_node, current_range) {
+        return Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
+    }
+
+    let members: BTreeSet<Ordinal> = current_range
+        .ordinals()
+        .chain([bootstrap_node.ordinal])
+        .collect();
+    match verify_component_allowing_outsiders(snapshot, &members, bootstrap_node.state_uuid) {
+        Err(why) => restart_disconnected_joiner(snapshot, memo, current_range)
+            .unwrap_or_else(|| wait_decision(why, JOIN_TIMEOUT)),
+        Ok(()) => match missing_dns_name_reason(snapshot, memo, bootstrap_node, current_range) {
+            Some(why) => wait_decision(why, JOIN_TIMEOUT),
+            None => Decision::Proceed(Plan {
+                steps: steps_to_join_members(
+                    snapshot,
+                    memo,
+                    bootstrap_node,
+                    current_range.replicas,
+                ),
+                ..Plan::default()
+            }),
+        },
+    }
+}
+
+/// Why a joiner would not find the bootstrap node: without `publishNotReadyAddresses`, a pod has
+/// its name in DNS only while it is Ready. A server that finds no member exits, and loses the
+/// position in its `grastate.dat`.
+fn missing_dns_name_reason(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Option<String> {
+    let services = snapshot.objects.services.known().ok()?;
+    let governing_service = services
+        .iter()
+        .find(|service| service.name == snapshot.objects.stateful_set.service_name)?;
+    let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal)?;
+
+    let first_joiner_needs_ready_pod = current_range.replicas == 0
+        && !governing_service.publishes_not_ready_addresses
+        && !memo.recovery.holds_traffic;
+    (first_joiner_needs_ready_pod && !pod.is_ready).then(|| {
+        format!(
+            "{} is not Ready yet, and the next member finds it by its name only then",
+            pod.name
+        )
+    })
+}
+
+/// Restarts a joiner whose server has left the group for good and does not rejoin by itself. This
+/// is tried once. Seen on 11.8 after an SST over data with a higher seqno ("Receiving IST failed,
+/// node restart required").
+fn restart_disconnected_joiner(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    current_range: OrdinalRange,
+) -> Option<Decision> {
+    let is_disconnected = |ordinal: &Ordinal| {
+        galera_state_of(snapshot, *ordinal)
+            .is_some_and(|galera| galera.status.cluster_status == ClusterStatus::Disconnected)
+    };
+    let joiner = current_range
+        .ordinals()
+        .find(|ordinal| is_disconnected(ordinal) && !memo.restarted_joiners.contains(ordinal))?;
+
+    let pod = snapshot.pod_name(joiner);
+    let description =
+        format!("restart {pod}: its server has left the group and does not rejoin by itself");
+    let step = Step::new(
+        format!("restart {pod}"),
+        description,
+        Action::DeletePods {
+            ordinals: vec![joiner],
+        },
+    );
+    Some(Decision::Proceed(Plan {
+        steps: vec![Step {
+            skips_confirmation: true,
+            ..step
+        }],
+        ..Plan::default()
+    }))
+}
+
+/// The step that stops a second cluster at once: a joiner that is Primary without the bootstrap
+/// node.
+fn stop_second_cluster_step(
+    snapshot: &Snapshot,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Option<Step> {
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let bootstrapped_component = groups
+        .primary_components()
+        .find(|component| component.ordinals.contains(&bootstrap_node.ordinal))?;
+
+    // After a network partition, the bootstrap node still counts the members that it cannot reach.
+    let is_counted = |ordinal: &Ordinal| {
+        bootstrapped_component
+            .other_members
+            .iter()
+            .any(|other| other.kind == OtherMemberKind::InOtherView(*ordinal))
+    };
+    let separate_components = groups.primary_components().filter(|component| {
+        !component.ordinals.contains(&bootstrap_node.ordinal) && component.other_members.is_empty()
+    });
+    let stray_members = separate_components
+        .flat_map(|component| &component.ordinals)
+        .copied()
+        .filter(|ordinal| !is_counted(ordinal));
+
+    // The StatefulSet can only stop its highest ordinals, from one ordinal upwards.
+    let first_stray = stray_members
+        .filter(|ordinal| current_range.ordinals().any(|wanted| wanted == *ordinal))
+        .min()?;
+
+    let pod = snapshot.pod_name(first_stray);
+    let higher_pods: Vec<String> = current_range
+        .ordinals()
+        .filter(|ordinal| *ordinal > first_stray)
+        .map(|ordinal| snapshot.pod_name(ordinal))
+        .collect();
+    let higher_pods_note = if higher_pods.is_empty() {
+        String::new()
+    } else {
+        format!(" ({} stops with it)", higher_pods.join(", "))
+    };
+
+    let description = format!(
+        "stop {pod} again: it bootstrapped a second cluster instead of joining{higher_pods_note}"
+    );
+    let step = Step::change_range(
+        format!("stop the second cluster in {pod}"),
+        description,
+        current_range,
+        current_range.with_replicas(first_stray.0 - current_range.start),
+    );
+    Some(Step {
+        is_emergency: true,
+        undo_action: None,
+        ..step
+    })
+}
+
+/// All steps from `current_range`, with no server running, to the running cluster.
+pub fn bootstrap_sequence_steps(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Vec<Step> {
+    if is_single_member(memo) {
+        return single_member::single_member_start_steps(
+            snapshot,
+            memo,
+            bootstrap_node,
+            current_range,
+        );
+    }
+    if start_program_bootstraps(memo) {
+        let description = "start all members at once: their start program waits until all have reported, and then bootstraps one of them by itself";
+        return vec![
+            Step::change_range(
+                "start all members",
+                description,
+                current_range,
+                memo.original_range,
+            )
+            .into_irreversible(),
+        ];
+    }
+
+    let bootstrap_member = snapshot.pod_name(bootstrap_node.ordinal);
+    let idle_range = joiner_range(memo, bootstrap_node, 0);
+    let mut steps = Vec::new();
+    if current_range != idle_range {
+        let description = format!(
+            "set ordinals.start to {}, so that the StatefulSet leaves out {bootstrap_member}; no pod starts yet",
+            idle_range.start
+        );
+        steps.push(Step::change_range(
+            format!("set {bootstrap_member} apart"),
+            description,
+            current_range,
+            idle_range,
+        ));
+    }
+
+    let pod = bootstrap_pod_name(&snapshot.target.name, bootstrap_node.ordinal);
+    let holds_traffic = memo.recovery.holds_traffic;
+    let clients = if holds_traffic {
+        "no Service sends clients to it (--hold-traffic)"
+    } else {
+        "clients can connect when it is Ready"
+    };
+    let description = format!(
+        "bootstrap the cluster in the pod {pod}, on the volume of {bootstrap_member}; {clients}"
+    );
+    let action = Action::CreateBootstrapPod {
+        ordinal: bootstrap_node.ordinal,
+        holds_traffic,
+        borrowed_host: memo.recovery.borrowed_host,
+    };
+    steps.push(Step::new(format!("found in {pod}"), description, action).into_irreversible());
+
+    steps.extend(steps_to_join_members(snapshot, memo, bootstrap_node, 0));
+    steps
+}
+
+/// All steps from a bootstrap pod with `joiner_count` other members to the running cluster.
+fn steps_to_join_members(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    joiner_count: u32,
+) -> Vec<Step> {
+    let bootstrap_member = snapshot.pod_name(bootstrap_node.ordinal);
+    let mut steps = Vec::new();
+    if joiner_count == 0 {
+        steps.extend(pause_for_data_check_step(
+            snapshot,
+            memo,
+            bootstrap_node.ordinal,
+        ));
+    }
+
+    let ist_members = members_joining_by_ist(snapshot, memo, bootstrap_node);
+    let mut joiner_count = joiner_count;
+    while joiner_count < max_joiner_count(memo, bootstrap_node) {
+        let from = joiner_range(memo, bootstrap_node, joiner_count);
+        let next = Ordinal(from.start + joiner_count);
+        steps.extend(discard_given_up_data(snapshot, memo, next));
+        let later_joiners =
+            joiner_range(memo, bootstrap_node, max_joiner_count(memo, bootstrap_node))
+                .ordinals()
+                .skip_while(|ordinal| *ordinal <= next);
+        let parallel_joiners = later_joiners
+            .take_while(|ordinal| ist_members.contains(&next) && ist_members.contains(ordinal));
+        let pods: Vec<String> = std::iter::once(next)
+            .chain(parallel_joiners)
+            .map(|ordinal| snapshot.pod_name(ordinal))
+            .collect();
+        joiner_count += u32::try_from(pods.len()).unwrap_or(u32::MAX);
+
+        let (pods, they_are) = (
+            pods.join(", "),
+            if pods.len() == 1 { "it is" } else { "they are" },
+        );
+        let description =
+            format!("start {pods}, and wait until {they_are} Synced with {bootstrap_member}");
+        steps.push(Step {
+            undo_action: None,
+            ..Step::change_range(
+                format!("start {pods}"),
+                description,
+                from,
+                joiner_range(memo, bootstrap_node, joiner_count),
+            )
+        });
+    }
+
+    let pod = bootstrap_pod_name(&snapshot.target.name, bootstrap_node.ordinal);
+    let description =
+        format!("shut {pod} down gracefully: the other members keep the cluster running");
+    steps.push(Step::new(
+        format!("end {pod}"),
+        description,
+        Action::DeleteBootstrapPod {
+            ordinal: bootstrap_node.ordinal,
+        },
+    ));
+
+    steps.extend(steps_to_full_range(
+        snapshot,
+        memo,
+        joiner_range(memo, bootstrap_node, max_joiner_count(memo, bootstrap_node)),
+    ));
+    steps
+}
+
+/// The members whose state files show that they need no SST. They can join at the same time. An SST
+/// occupies its donor, so members that need one join one by one.
+fn members_joining_by_ist(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+) -> BTreeSet<Ordinal> {
+    if memo.recovery.data_directories.is_empty() {
+        let has_position = |grastate: &StoppedGrastate| {
+            grastate.was_shut_down_gracefully() && grastate.state_uuid == bootstrap_node.state_uuid
+        };
+        return memo
+            .stopped_grastates
+            .iter()
+            .filter(|(_, grastate)| has_position(grastate))
+            .map(|(ordinal, _)| *ordinal)
+            .collect();
+    }
+
+    let has_position =
+        |state: &Grastate| state.seqno.is_some() && state.uuid == bootstrap_node.state_uuid;
+    grastates_at_start(snapshot, memo, bootstrap_node)
+        .into_iter()
+        .filter(|(_, state)| has_position(state))
+        .map(|(ordinal, _)| ordinal)
+        .collect()
+}
+
+/// The steps before the start of a member whose data was given up. A volume that is lost with its
+/// node is replaced, because no pod could ever start on it.
+fn discard_given_up_data(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Vec<Step> {
+    if !memo.recovery.unreadable_directories.contains_key(&ordinal) {
+        return Vec::new();
+    }
+
+    let replacement = match volume::find_lost_claims(snapshot, ordinal) {
+        Ok(Ok(lost)) => volume::delete_lost_claims_steps(snapshot, ordinal, &lost).ok(),
+        Ok(Err(_)) | Err(_) => None,
+    };
+    replacement.unwrap_or_else(|| {
+        invalidate_data_step(snapshot, memo, ordinal)
+            .into_iter()
+            .collect()
+    })
+}
+
+/// The step that invalidates the data of a member that could not be read and was given up, so that
+/// it takes an SST. With a position of its own it might take an IST and keep rows that no other
+/// member has, unnoticed. A deleted PVC is recreated empty and needs no such step.
+fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Option<Step> {
+    let set = &snapshot.objects.stateful_set;
+    let pvc_names: Vec<String> = set.claim_names(ordinal).collect();
+    if snapshot
+        .objects
+        .claims
+        .known()
+        .is_ok_and(|claims| !claims.iter().any(|claim| pvc_names.contains(&claim.name)))
+    {
+        return None;
+    }
+
+    // Use the path that was read for another member: all have the same pod template.
+    let known_datadir = memo
+        .recovery
+        .data_directories
+        .values()
+        .next()
+        .map(|disk| disk.datadir.clone());
+    let datadir = known_datadir
+        .or_else(|| set.layout.mounts.first().map(|mount| mount.path.clone()))
+        .unwrap_or_default();
+
+    let pod = snapshot.pod_name(ordinal);
+    let claims = pvc_names.join(", ");
+    let description = format!(
+        "mark the data of {pod}, which was given up, as invalid, so that its server takes an SST (if the volume is lost for good, delete \
+         the PVC {claims} and resume)"
+    );
+    Some(Step::new(
+        format!("mark {pod}"),
+        description,
+        Action::InvalidatePosition {
+            ordinal,
+            datadir,
+            pod_uid: None,
+        },
+    ))
+}
+
+/// The steps that extend the StatefulSet from the joiners' range to the full range, one ordinal at
+/// a time.
+fn steps_to_full_range(snapshot: &Snapshot, memo: &Memo, current_range: OrdinalRange) -> Vec<Step> {
+    let mut current_range = current_range;
+    let mut steps = Vec::new();
+    while current_range != memo.original_range
+        && current_range.replicas < memo.original_range.replicas
+    {
+        let next_replicas = current_range.replicas + 1;
+        let (to, next_ordinal) = if current_range.start > memo.original_range.start {
+            (
+                OrdinalRange {
+                    start: current_range.start - 1,
+                    replicas: next_replicas,
+                },
+                Ordinal(current_range.start - 1),
+            )
+        } else {
+            (
+                current_range.with_replicas(next_replicas),
+                Ordinal(current_range.start + current_range.replicas),
+            )
+        };
+
+        steps.extend(discard_given_up_data(snapshot, memo, next_ordinal));
+        let pod = snapshot.pod_name(next_ordinal);
+        let description = format!("let the StatefulSet start {pod}, and wait until it is Synced");
+        steps.push(Step {
+            undo_action: None,
+            ..Step::change_range(format!("start {pod}"), description, current_range, to)
+        });
+        current_range = to;
+    }
+
+    steps
+}
+
+/// The last steps, once every member is running again.
+pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+    let mut steps = Vec::new();
+    if memo.was_when_scaled_delete && !snapshot.objects.stateful_set.deletes_claims_when_scaled {
+        steps.push(Step::restore_when_scaled());
+    }
+    if !memo.is_stop_record_current {
+        steps.push(Step::new(
+            "forget the stop",
+            "remove the record of the stop",
+            Action::RemoveStopRecord,
+        ));
+    }
+    steps
+}
+
+/// The refusal after a second cluster was stopped. The operation continues only when the user
+/// resumes it.
+pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &str) -> Refusal {
+    let name = &snapshot.target.name;
+    Refusal::new(
+        &rules::SECOND_CLUSTER,
+        format!("a pod of {name} bootstrapped a second cluster and was stopped again"),
+    )
+    .with_evidence([format!("step: {step_id}")])
+    .suggest_plugin(&format!("status {name}"))
+    .suggest_plugin(&format!("operation resume {name}"))
+}
+
+/// The summary of a completed start or recovery.
+pub fn running_cluster_summary(snapshot: &Snapshot) -> OperationSummary {
+    let name = &snapshot.target.name;
+    // A single member gets a new state UUID if its first start fails; see `single_member`.
+    if snapshot.objects.stateful_set.replicas == 1 {
+        return OperationSummary::new(format!(
+            "{name} is running: its member is Synced in a primary component."
+        ));
+    }
+
+    OperationSummary::new(format!(
+        "{name} is running: all members are Synced in one primary component, with the same state UUID as before."
+    ))
+}

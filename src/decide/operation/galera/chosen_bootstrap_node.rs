@@ -1,0 +1,435 @@
+//! `galera bootstrap`: the user chooses the bootstrap node. The state files still show what this
+//! choice loses, and which data cannot be used.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::election::{
+    CandidateLoss, DirectoryTrust, Disqualification, Election, ElectionCandidate,
+    elect_bootstrap_node,
+};
+use crate::decide::rules::operations as rules;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::memo::BootstrapChoice;
+use crate::decide::operation::plan::stop_record::BootstrapNode;
+use crate::decide::operation::plan::{LossToken, Refusal};
+
+/// The user's options for a recovery.
+#[derive(Clone, Debug, Default)]
+pub struct RecoveryRequest {
+    /// The bootstrap node that the user has chosen. `None`: a node is elected.
+    pub choice: Option<BootstrapChoice>,
+    /// The number of members of a StatefulSet that is scaled to 0.
+    pub requested_members: Option<u32>,
+    /// The recovery pauses before clients can reach the cluster (`--hold-traffic`).
+    pub holds_traffic: bool,
+}
+
+impl RecoveryRequest {
+    pub fn command_flags(&self) -> String {
+        let hold_flag = if self.holds_traffic {
+            " --hold-traffic"
+        } else {
+            ""
+        };
+        let replicas_flag = self
+            .requested_members
+            .map_or_else(String::new, |requested_members| {
+                format!(" --replicas {requested_members}")
+            });
+        format!("{hold_flag}{replicas_flag}")
+    }
+
+    /// The command line for this request, including the accepted loss.
+    pub fn command_line(&self, set_name: &str) -> String {
+        let command = match &self.choice {
+            Some(choice) => format!("galera bootstrap {}", choice.ordinal.pod_name(set_name)),
+            None => format!("galera recover {set_name}"),
+        };
+        let accepted_loss = self
+            .choice
+            .as_ref()
+            .and_then(|choice| choice.accepted_loss.as_ref());
+        let loss_flag = accepted_loss.map_or_else(String::new, |loss| {
+            format!(" --accept-data-loss={}", loss.0)
+        });
+
+        format!("{command}{}{loss_flag}", self.command_flags())
+    }
+}
+
+/// Returns the chosen member as the bootstrap node, with the data that this loses, or refuses.
+/// `outside_losses` are the losses outside of the StatefulSet, each with its description.
+pub fn validate_bootstrap_choice(
+    snapshot: &Snapshot,
+    choice: &BootstrapChoice,
+    requested_members: Option<u32>,
+    election: &Election,
+    outside_losses: &[(LossToken, String)],
+) -> Result<(BootstrapNode, Option<LossToken>), Refusal> {
+    let ordinal = choice.ordinal;
+    let pod = snapshot.pod_name(ordinal);
+    let Some(candidate) = election.candidates.get(&ordinal) else {
+        let summary = format!("{pod} has no data directory that could be bootstrapped");
+        return Err(Refusal::new(&rules::UNUSABLE_DIRECTORY, summary)
+            .suggest_plugin(&format!("galera grastate {}", snapshot.target.name)));
+    };
+
+    let refuse_unusable = || {
+        unusable_data_refusal(snapshot, &pod, candidate)
+            .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+    };
+    if candidate.trust != DirectoryTrust::Complete {
+        return Err(refuse_unusable());
+    }
+
+    // Checked before positions are recovered: that writes, and a data directory that cannot be read
+    // now may become readable (safety A2, A4).
+    if !accepts_unreadable_losses(snapshot, choice, election) {
+        return Err(data_loss_refusal(
+            snapshot,
+            &pod,
+            requested_members,
+            election,
+            &[CandidateLoss::Unknown {
+                members: election.unread_members().into_keys().collect(),
+            }],
+            &[],
+        ));
+    }
+
+    let Some(position) = candidate.electable_position() else {
+        return Err(refuse_unusable());
+    };
+    let bootstrap_node = BootstrapNode {
+        ordinal,
+        state_uuid: position.uuid,
+    };
+    if candidate.losses.is_empty() && outside_losses.is_empty() {
+        return Ok((bootstrap_node, None));
+    }
+
+    let loss = total_loss(snapshot, election, &candidate.losses, outside_losses);
+    if choice
+        .accepted_loss
+        .as_ref()
+        .is_some_and(|accepted| accepted.is_same_loss(&loss))
+    {
+        return Ok((bootstrap_node, Some(loss)));
+    }
+
+    Err(data_loss_refusal(
+        snapshot,
+        &pod,
+        requested_members,
+        election,
+        &candidate.losses,
+        outside_losses,
+    ))
+}
+
+fn total_loss(
+    snapshot: &Snapshot,
+    election: &Election,
+    losses: &[CandidateLoss],
+    outside_losses: &[(LossToken, String)],
+) -> LossToken {
+    let members_loss = (!losses.is_empty()).then(|| loss_token_for(snapshot, election, losses));
+    LossToken::join(
+        members_loss
+            .iter()
+            .chain(outside_losses.iter().map(|(loss, _)| loss)),
+    )
+}
+
+fn data_loss_refusal(
+    snapshot: &Snapshot,
+    pod: &str,
+    requested_members: Option<u32>,
+    election: &Election,
+    losses: &[CandidateLoss],
+    outside_losses: &[(LossToken, String)],
+) -> Refusal {
+    let summary = if election.unread_members().is_empty() {
+        format!("a bootstrap of {pod} erases data that only other members have")
+    } else {
+        format!(
+            "a bootstrap of {pod} erases data that only other members have, and data that could not be read"
+        )
+    };
+
+    Refusal::new(&rules::WOULD_LOSE_DATA, summary)
+        .with_evidence(
+            losses
+                .iter()
+                .flat_map(|lost| describe_loss(snapshot, election, lost))
+                .chain(
+                    outside_losses
+                        .iter()
+                        .map(|(_, description)| description.clone()),
+                )
+                .collect::<Vec<_>>(),
+        )
+        .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+        .suggest_plugin(&bootstrap_command_line(
+            pod,
+            requested_members,
+            &total_loss(snapshot, election, losses, outside_losses).0,
+        ))
+}
+
+fn bootstrap_command_line(pod: &str, requested_members: Option<u32>, loss_token: &str) -> String {
+    let replicas_flag =
+        requested_members.map_or_else(String::new, |count| format!(" --replicas {count}"));
+    format!("galera bootstrap {pod}{replicas_flag} --accept-data-loss={loss_token}")
+}
+
+/// Whether the user has accepted the loss of every unreadable data directory, each by its own
+/// token.
+pub fn accepts_unreadable_losses(
+    snapshot: &Snapshot,
+    choice: &BootstrapChoice,
+    election: &Election,
+) -> bool {
+    let accepted: Vec<&str> = choice
+        .accepted_loss
+        .iter()
+        .flat_map(LossToken::parts)
+        .collect();
+    let is_choice_usable = election
+        .candidates
+        .get(&choice.ordinal)
+        .is_some_and(|candidate| candidate.trust == DirectoryTrust::Complete);
+
+    is_choice_usable
+        && election
+            .unread_members()
+            .keys()
+            .all(|ordinal| accepted.contains(&unreadable_loss_token(snapshot, *ordinal).as_str()))
+}
+
+/// The command to suggest if the election failed because data could not be read. It names a member
+/// to bootstrap, and accepts that loss.
+pub fn command_to_accept_unreadable(
+    snapshot: &Snapshot,
+    requested_members: Option<u32>,
+    election: &Election,
+) -> Option<String> {
+    let lost = CandidateLoss::Unknown {
+        members: election.unread_members().into_keys().collect(),
+    };
+    let usable_candidates = election
+        .candidates
+        .iter()
+        .filter(|(_, candidate)| candidate.trust == DirectoryTrust::Complete);
+    let (ordinal, _) = usable_candidates.max_by_key(|(ordinal, candidate)| {
+        (
+            candidate.known_position().map(|at| at.seqno),
+            Reverse(**ordinal),
+        )
+    })?;
+
+    let loss_token = loss_token_for(snapshot, election, &[lost]).0;
+    (!loss_token.is_empty()).then(|| {
+        bootstrap_command_line(&snapshot.pod_name(*ordinal), requested_members, &loss_token)
+    })
+}
+
+/// The loss token for unreadable data. It contains the volume's name, so that it matches neither
+/// another volume nor a replacement.
+fn unreadable_loss_token(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+    let set = &snapshot.objects.stateful_set;
+    let is_data_pvc = |claim: &String| {
+        set.layout
+            .mounts
+            .first()
+            .is_some_and(|mount| claim.starts_with(&format!("{}-", mount.volume)))
+    };
+    let name = set
+        .claim_names(ordinal)
+        .find(is_data_pvc)
+        .or_else(|| set.claim_names(ordinal).next());
+
+    let claim = snapshot
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .find(|claim| Some(&claim.name) == name.as_ref());
+    let volume = claim
+        .and_then(|claim| claim.volume_name.as_deref())
+        .unwrap_or("no-volume");
+
+    format!("{}:unread:{volume}", snapshot.pod_name(ordinal))
+}
+
+/// The refusal of a chosen member that is known to be unusable before anything is changed.
+pub fn refuse_unusable_choice(snapshot: &Snapshot, choice: &BootstrapChoice) -> Option<Refusal> {
+    let pod = snapshot.pod_name(choice.ordinal);
+    if !OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
+        .ordinals()
+        .any(|ordinal| ordinal == choice.ordinal)
+    {
+        return Some(
+            foreign_pod_refusal(snapshot, &pod)
+                .suggest_plugin(&format!("status {}", snapshot.target.name)),
+        );
+    }
+
+    let election = elect_bootstrap_node(snapshot, &BTreeMap::new());
+    let candidate = election
+        .candidates
+        .get(&choice.ordinal)
+        .filter(|candidate| matches!(candidate.trust, DirectoryTrust::Disqualified(_)))?;
+    Some(unusable_data_refusal(snapshot, &pod, candidate))
+}
+
+pub fn foreign_pod_refusal(snapshot: &Snapshot, pod: &str) -> Refusal {
+    Refusal::new(
+        &rules::UNUSABLE_DIRECTORY,
+        format!("{pod} is not one of the pods of {}", snapshot.target.name),
+    )
+}
+
+/// The refusal to bootstrap incomplete data. No accepted loss overrides it, because the data may be
+/// no database at all (safety A3).
+fn unusable_data_refusal(snapshot: &Snapshot, pod: &str, candidate: &ElectionCandidate) -> Refusal {
+    let evidence: Vec<String> = match &candidate.trust {
+        DirectoryTrust::Complete => vec!["its position is unknown".to_owned()],
+        DirectoryTrust::Unread(why) => vec![format!("files: {why}")],
+        DirectoryTrust::Disqualified(defects) => defects.iter().map(describe_data_defect).collect(),
+    };
+
+    let name = &snapshot.target.name;
+    Refusal::new(
+        &rules::UNUSABLE_DIRECTORY,
+        format!("the data of {pod} cannot be used to bootstrap the cluster"),
+    )
+    .with_evidence(evidence)
+    .suggest_plugin(&format!("galera grastate {name}"))
+}
+
+fn describe_data_defect(bar: &Disqualification) -> String {
+    match bar {
+        Disqualification::InterruptedTransfer(marks) => format!(
+            "an interrupted SST left its data incomplete: {}",
+            marks.join(", ")
+        ),
+        Disqualification::EmptyGrastate => {
+            "its first SST was never completed: grastate.dat has 0 bytes".to_owned()
+        }
+        Disqualification::ZeroUuid => {
+            "grastate.dat: zero UUID, so the data must not be trusted".to_owned()
+        }
+        Disqualification::NoGrastate => "grastate.dat: missing".to_owned(),
+        Disqualification::DamagedGrastate(problem) => format!("grastate.dat: {problem}"),
+        Disqualification::NoDatabase => "no database".to_owned(),
+        Disqualification::WithoutGalera => "its server runs without Galera".to_owned(),
+    }
+}
+
+/// The token that accepts exactly these losses. It contains positions or volume names, so that it
+/// matches no other loss.
+fn loss_token_for(snapshot: &Snapshot, election: &Election, losses: &[CandidateLoss]) -> LossToken {
+    let tokens_of = |lost: &CandidateLoss| match lost {
+        CandidateLoss::WriteSets {
+            members,
+            first_seqno,
+            last_seqno,
+        } => {
+            vec![format!(
+                "{}:{first_seqno}-{last_seqno}",
+                join_pod_names(snapshot, members)
+            )]
+        }
+        CandidateLoss::OtherStateUuid { uuid, members } => {
+            vec![format!("{}:{uuid}", join_pod_names(snapshot, members))]
+        }
+        CandidateLoss::Unknown { members } => {
+            let (unreadable, readable) = split_by_readability(election, members);
+            let readable_token = (!readable.is_empty())
+                .then(|| format!("{}:unknown", join_pod_names(snapshot, &readable)));
+            readable_token
+                .into_iter()
+                .chain(
+                    unreadable
+                        .keys()
+                        .map(|ordinal| unreadable_loss_token(snapshot, *ordinal)),
+                )
+                .collect()
+        }
+    };
+    LossToken(
+        losses
+            .iter()
+            .flat_map(tokens_of)
+            .collect::<Vec<_>>()
+            .join("+"),
+    )
+}
+
+fn describe_loss(snapshot: &Snapshot, election: &Election, lost: &CandidateLoss) -> Vec<String> {
+    match lost {
+        CandidateLoss::WriteSets {
+            members,
+            first_seqno,
+            last_seqno,
+        } => vec![format!(
+            "lost: write sets {first_seqno} to {last_seqno}, only on {}",
+            join_pod_names(snapshot, members)
+        )],
+        CandidateLoss::OtherStateUuid { uuid, members } => vec![format!(
+            "lost: all data with state UUID {uuid}, on {}",
+            join_pod_names(snapshot, members)
+        )],
+        CandidateLoss::Unknown { members } => {
+            let (unreadable, readable) = split_by_readability(election, members);
+            let describe =
+                |of: &str| format!("lost: data that only {of} may have; the position is unknown");
+            let readable_line =
+                (!readable.is_empty()).then(|| describe(&join_pod_names(snapshot, &readable)));
+            let unreadable = unreadable.into_iter().map(|(ordinal, why)| {
+                let pod = snapshot.pod_name(ordinal);
+                format!("lost: data that only {pod} may have; its files could not be read: {why}")
+            });
+            readable_line.into_iter().chain(unreadable).collect()
+        }
+    }
+}
+
+/// Splits `ordinals` into the members whose files could not be read, and the others.
+fn split_by_readability(
+    election: &Election,
+    ordinals: &BTreeSet<Ordinal>,
+) -> (BTreeMap<Ordinal, Why>, BTreeSet<Ordinal>) {
+    let unread = election.unread_members();
+    let readable = ordinals
+        .iter()
+        .copied()
+        .filter(|ordinal| !unread.contains_key(ordinal))
+        .collect();
+
+    (
+        unread
+            .into_iter()
+            .filter(|(ordinal, _)| ordinals.contains(ordinal))
+            .collect(),
+        readable,
+    )
+}
+
+fn join_pod_names<'a>(
+    snapshot: &Snapshot,
+    ordinals: impl IntoIterator<Item = &'a Ordinal>,
+) -> String {
+    ordinals
+        .into_iter()
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+        .collect::<Vec<_>>()
+        .join(",")
+}

@@ -1,0 +1,90 @@
+//! `--hold-traffic`: clients cannot reach the bootstrap pod until the user has checked its data
+//! (safety A10). The pod is never Ready, and the other members find it through the Service in
+//! `spec.serviceName`, which publishes unready addresses.
+
+use crate::decide::rules::operations as rules;
+use crate::model::fact::Why;
+use crate::model::kubernetes::Service;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Refusal, Step};
+
+/// The refusal of `--hold-traffic` if clients could reach a pod that is not Ready, or if the other
+/// members could not find it.
+///
+/// # Errors
+/// The Services are not known.
+pub fn refuse_if_traffic_cannot_be_held(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let services = snapshot.objects.services.known().map_err(Clone::clone)?;
+    let refusal = |summary: String, evidence: String| {
+        Some(Refusal::new(&rules::CANNOT_HOLD_TRAFFIC, summary).with_evidence([evidence]))
+    };
+
+    let governing_service = services
+        .iter()
+        .find(|service| service.name == set.service_name);
+    if !governing_service.is_some_and(|service| service.publishes_not_ready_addresses) {
+        let summary = format!(
+            "the other members of {} would not find a bootstrap pod that is not Ready",
+            set.name
+        );
+        return Ok(refusal(
+            summary,
+            format!(
+                "service/{}: publishNotReadyAddresses is not true",
+                set.service_name
+            ),
+        ));
+    }
+
+    let routes_to_unready_pods = |service: &&Service| {
+        service.name != set.service_name && service.publishes_not_ready_addresses
+    };
+    Ok(services
+        .iter()
+        .find(routes_to_unready_pods)
+        .and_then(|service| {
+            let summary = format!(
+                "service/{} also sends clients to pods of {} that are not Ready",
+                service.name, set.name
+            );
+            refusal(
+                summary,
+                format!("service/{}: publishNotReadyAddresses is true", service.name),
+            )
+        }))
+}
+
+/// The step that pauses the operation for `--hold-traffic`, unless it has paused before.
+pub fn pause_for_data_check_step(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: Ordinal,
+) -> Option<Step> {
+    if !memo.recovery.holds_traffic || memo.recovery.has_paused_for_data_check {
+        return None;
+    }
+
+    let name = &snapshot.target.name;
+    let pod = bootstrap_pod_name(name, bootstrap_node);
+    let description = format!(
+        "stop here, with {pod} alone, until you run `kubectl mariadb operation resume {name}`; then the others join. Only the Service {} \
+         leads to this pod: the members find each other by it",
+        snapshot.objects.stateful_set.service_name
+    );
+    Some(Step::new(
+        "hold traffic",
+        description,
+        Action::PauseForDataCheck {
+            ordinal: bootstrap_node,
+        },
+    ))
+}
+
+#[cfg(test)]
+mod tests;

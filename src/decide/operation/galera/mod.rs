@@ -1,0 +1,14 @@
+//! Operations that stop, start or recover a whole Galera cluster.
+
+pub mod bootstrap_pod;
+pub mod bootstrap_sequence;
+pub mod chosen_bootstrap_node;
+pub mod hold_traffic;
+pub mod outside_members;
+pub mod recover;
+pub mod recovery_obstacles;
+pub mod scaled_to_zero;
+pub mod single_member;
+pub mod start;
+pub mod stop;
+pub mod trial_start;

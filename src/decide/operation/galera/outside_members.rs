@@ -1,0 +1,460 @@
+//! How `galera recover`, `galera bootstrap` and `start` handle members outside of the StatefulSet:
+//! they read the stopped ones, or refuse with advice on how to continue (safety A11).
+
+use std::collections::BTreeSet;
+
+use crate::decide::election::outside::{
+    BootstrapData, LastComponent, OutsideAssessment, OutsideConflict, OutsideConflictKind,
+    assess_outside_members, is_in_primary_component,
+};
+use crate::decide::finding::NextCommand;
+use crate::decide::rules::operations as rules;
+use crate::decide::volumes::member_count_on_volumes;
+use crate::model::names::{Ordinal, Target};
+use crate::model::outside::{OtherStatefulSet, OutsideRecord};
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::checks::gates::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, LossToken, Refusal, Step};
+
+/// The outside members in the last primary view of the servers that still respond.
+pub fn record_last_view(snapshot: &Snapshot) -> OutsideRecord {
+    let views = snapshot
+        .members
+        .values()
+        .filter_map(|member| Some(&member.server.known().ok()?.galera.as_ref()?.view));
+    let rows = views.max_by_key(|view| view.len()).into_iter().flatten();
+    let (arbitrators, servers): (Vec<_>, Vec<_>) = rows.partition(|row| row.address.is_empty());
+
+    // Members may have any `wsrep_node_name`, so a foreign name alone proves nothing.
+    let own_count = (member_count_on_volumes(snapshot).unwrap_or_default() as usize)
+        .max(snapshot.members.len());
+    let last_view = servers
+        .iter()
+        .filter(|row| {
+            servers.len() > own_count
+                && Ordinal::from_pod_name(&snapshot.target.name, &row.name).is_none()
+        })
+        .map(|row| {
+            row.name
+                .replace(|c: char| c.is_whitespace() || c == '+', "_")
+        });
+
+    OutsideRecord {
+        last_view: last_view.collect(),
+        arbitrator_count: arbitrators.len(),
+        ..OutsideRecord::default()
+    }
+}
+
+/// The refusal to stop pods that may still join an outside primary component.
+pub fn refuse_to_stop_pods(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let other_members = || {
+        snapshot.outside_members.other_sets.iter().flat_map(|set| {
+            let ordinals = set.snapshot.members.keys();
+            ordinals.map(move |ordinal| (set, *ordinal))
+        })
+    };
+
+    let primary_members: Vec<String> = other_members()
+        .filter(|(set, ordinal)| !set.is_presumed && is_in_primary_component(set, *ordinal))
+        .map(|(set, ordinal)| set.member_name(ordinal, &snapshot.target))
+        .collect();
+    if !primary_members.is_empty() {
+        let summary = format!(
+            "the cluster of {name} has a primary component on {}: a bootstrap would create a \
+             second one. The pods of {name} join it as soon as they can reach it",
+            primary_members.join(", ")
+        );
+        let refusal = Refusal::new(&rules::MEMBERS_ELSEWHERE, summary);
+        return Some(refusal.suggest_plugin(&format!("wait {name} --for=synced")));
+    }
+
+    let observed: BTreeSet<String> = other_members()
+        .map(|(set, ordinal)| set.snapshot.pod_name(ordinal))
+        .collect();
+    let unobserved: Vec<&String> = memo
+        .recovery
+        .outside_members
+        .last_view
+        .difference(&observed)
+        .collect();
+    if unobserved.is_empty() || memo.recovery.choice.is_some() {
+        return None;
+    }
+
+    let summary = format!(
+        "the last primary component of {name} had members that cannot be checked, and that may \
+         still be Primary"
+    );
+    let evidence = unobserved
+        .iter()
+        .map(|member| format!("member of the last primary component: {member}"));
+    let advice = "If one of them runs, repair the network: the members then rejoin by \
+                    themselves. Otherwise choose a member to bootstrap.";
+    let first_pod = snapshot.pod_name(Ordinal(memo.original_range.start));
+    Some(
+        Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
+            .with_evidence(evidence.chain([advice.to_owned()]))
+            .suggest_plugin(&format!("galera bootstrap {first_pod}")),
+    )
+}
+
+/// The step that reads the volumes of other StatefulSets. A StatefulSet that has pods is not read,
+/// because its servers may start at any moment.
+pub fn read_outside_volumes_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
+    let mut sets = Vec::new();
+    let mut unread_members = Vec::new();
+    for set in snapshot
+        .outside_members
+        .other_sets
+        .iter()
+        .filter(|set| !set.has_pods())
+    {
+        let ordinals = set.snapshot.members.keys();
+        let unread: Vec<String> = ordinals
+            .map(|ordinal| set.member_name(*ordinal, &snapshot.target))
+            .filter(|member| !memo.recovery.outside_members.volumes.contains_key(member))
+            .collect();
+        if !unread.is_empty() {
+            sets.push(set.snapshot.target.clone());
+            unread_members.extend(unread);
+        }
+    }
+
+    (!sets.is_empty()).then(|| {
+        let description = format!(
+            "read the state files of the members outside of this StatefulSet ({}) with helper \
+             pods, and recover their positions if necessary",
+            unread_members.join(", ")
+        );
+        Step::new(
+            "read the other StatefulSets",
+            description,
+            Action::ReadOutsideVolumes { sets },
+        )
+    })
+}
+
+/// The decision to wait for another StatefulSet that is being scaled to 0. Its volumes can be read
+/// afterwards.
+pub fn wait_for_stopping_pods(snapshot: &Snapshot) -> Option<Decision> {
+    let sets = snapshot.outside_members.other_sets.iter();
+    let stopping = sets
+        .filter(|set| set.snapshot.objects.stateful_set.replicas == 0)
+        .flat_map(|set| set.snapshot.members.values())
+        .find_map(|member| {
+            member
+                .pod
+                .as_ref()
+                .filter(|pod| pod.deletion_timestamp.is_some())
+        })?;
+    Some(wait_decision(
+        format!("{} is stopping", stopping.name),
+        SHUTDOWN_TIMEOUT,
+    ))
+}
+
+/// An extra sentence of advice if the pods of the StatefulSet `name` would not find those of
+/// `other`.
+fn address_advice(name: &str, other: &OtherStatefulSet) -> String {
+    if other.is_in_cluster_address {
+        return String::new();
+    }
+
+    let set = &other.snapshot.objects.stateful_set;
+    let pod = other.snapshot.pod_name(Ordinal(set.start_ordinal));
+    format!(
+        " Before they start, make sure that wsrep_cluster_address of {name} contains {pod}.{}.{}: otherwise they do not find it.",
+        set.service_name, set.namespace
+    )
+}
+
+/// The outside members, compared with the member that is to be bootstrapped.
+pub struct OutsideMembersCheck<'a> {
+    snapshot: &'a Snapshot,
+    memo: &'a Memo,
+    ordinal: Ordinal,
+    bootstrap_data: BootstrapData,
+    pub assessment: OutsideAssessment,
+}
+
+impl<'a> OutsideMembersCheck<'a> {
+    pub fn new(
+        snapshot: &'a Snapshot,
+        memo: &'a Memo,
+        ordinal: Ordinal,
+        bootstrap_data: BootstrapData,
+    ) -> Self {
+        let assessment =
+            assess_outside_members(snapshot, &memo.recovery.outside_members, &bootstrap_data);
+        Self {
+            snapshot,
+            memo,
+            ordinal,
+            bootstrap_data,
+            assessment,
+        }
+    }
+
+    /// The refusal if an outside member may be Primary.
+    pub fn refuse_second_component(&self) -> Option<Refusal> {
+        let mut conflicts = self.assessment.conflicts.iter();
+        conflicts
+            .any(OutsideConflict::may_be_primary)
+            .then(|| self.conflict_refusal())
+    }
+
+    /// The refusal if there is any conflict with an outside member.
+    pub fn refuse_any_conflict(&self) -> Option<Refusal> {
+        (!self.assessment.conflicts.is_empty()).then(|| self.conflict_refusal())
+    }
+
+    /// For each conflict: the value of `--accept-data-loss`, and what is lost.
+    pub fn losses(&self) -> Vec<(LossToken, String)> {
+        let bootstrap_seqno = self.bootstrap_data.seqno;
+        let loss_of = |conflict: &OutsideConflict| {
+            let range = match conflict.kind {
+                OutsideConflictKind::Ahead { seqno } => format!("{}-{seqno}", bootstrap_seqno + 1),
+                OutsideConflictKind::Diverged { state_uuid, seqno } => {
+                    format!("{state_uuid}:{seqno}")
+                }
+                _ => format!("after-{bootstrap_seqno}"),
+            };
+            let description = format!(
+                "lost: data outside of this StatefulSet: {}",
+                conflict.describe()
+            );
+            (
+                LossToken(format!("{}:{range}", conflict.member)),
+                description,
+            )
+        };
+        self.assessment.conflicts.iter().map(loss_of).collect()
+    }
+
+    /// What the user has to know about the outside members before the bootstrap.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Some(caveat) = self.assessment.caveat() {
+            notes.push(caveat + ".");
+        }
+
+        for conflict in &self.assessment.conflicts {
+            notes.push(format!(
+                "Delete the data of {} before it starts again. Otherwise it may join by IST and \
+                 keep rows that no other member has.",
+                conflict.member
+            ));
+        }
+
+        for set in &self.snapshot.outside_members.other_sets {
+            let mut ordinals = set.snapshot.members.keys();
+            let is_behind = ordinals.any(|ordinal| {
+                let member = set.member_name(*ordinal, &self.snapshot.target);
+                self.assessment.members_behind.contains_key(&member)
+            });
+            if is_behind {
+                notes.push(format!(
+                    "StatefulSet {} was read, and has no later data. It stays stopped: its members \
+                     join when it is scaled up afterwards.",
+                    set.snapshot.target.name
+                ));
+            }
+        }
+        notes
+    }
+
+    fn conflict_refusal(&self) -> Refusal {
+        let name = &self.snapshot.target.name;
+        let conflicts = &self.assessment.conflicts;
+        let risk = if conflicts.iter().any(OutsideConflict::may_be_primary) {
+            "create a second primary component"
+        } else {
+            "lose data"
+        };
+        let summary = format!(
+            "the cluster has members outside of StatefulSet {name}, and a bootstrap of {} at \
+             seqno {} could {risk}",
+            self.snapshot.pod_name(self.ordinal),
+            self.bootstrap_data.seqno
+        );
+
+        let (advice, commands) = self.advice_and_commands();
+        Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
+            .with_evidence(
+                conflicts
+                    .iter()
+                    .map(OutsideConflict::describe)
+                    .chain([advice]),
+            )
+            .with_commands(commands)
+    }
+
+    /// One sentence of advice, and the commands for it.
+    fn advice_and_commands(&self) -> (String, Vec<NextCommand>) {
+        let own_target = &self.snapshot.target;
+        let name = &self.snapshot.target.name;
+        let find_conflicting_set =
+            |is_match: &dyn Fn(&OutsideConflictKind, &OtherStatefulSet) -> bool| {
+                self.assessment.conflicts.iter().find_map(|conflict| {
+                    let set = &self.snapshot.outside_members.other_sets[conflict.set_index?];
+                    is_match(&conflict.kind, set).then_some(set)
+                })
+            };
+
+        if let Some(set) = find_conflicting_set(&|kind, _| {
+            *kind == OutsideConflictKind::Primary { can_join: false }
+        }) {
+            let other = &set.snapshot.target.name;
+            let advice = format!(
+                "{name} may have rows that {other} lacks, and only you can choose which to keep. \
+                 For those of {other}, delete the PVCs of {name} and scale it up. For those of \
+                 {name}, stop {other} and run this command again."
+            );
+            return (
+                advice,
+                vec![command_for_other_set(
+                    set,
+                    own_target,
+                    &format!("status {other}"),
+                )],
+            );
+        }
+
+        if let Some(set) =
+            find_conflicting_set(&|kind, _| matches!(kind, OutsideConflictKind::Primary { .. }))
+        {
+            let advice =
+                format!("No bootstrap is required: the pods of {name} join when they start.");
+            return (advice + &address_advice(name, set), self.commands_to_join());
+        }
+
+        if let Some(set) =
+            find_conflicting_set(&|kind, _| *kind == OutsideConflictKind::MayBePrimary)
+        {
+            let status = format!("status {}", set.snapshot.target.name);
+            let advice = "Bring that server back, or prove that it is off.".to_owned();
+            return (
+                advice,
+                vec![command_for_other_set(set, own_target, &status)],
+            );
+        }
+
+        // The recovery of the other StatefulSet stops its pods, and reads this one in turn.
+        let ahead =
+            find_conflicting_set(&|kind, _| matches!(kind, OutsideConflictKind::Ahead { .. }));
+        if let Some(set) = ahead.or_else(|| find_conflicting_set(&|_, set| set.has_pods())) {
+            let other = &set.snapshot.target.name;
+            let advice =
+                format!("Recover {other} first. Then start the pods of {name}: they join it.");
+            let recover =
+                command_for_other_set(set, own_target, &recovery_arguments(&set.snapshot));
+            let commands = [vec![recover], self.commands_to_join()].concat();
+            return (advice + &address_advice(name, set), commands);
+        }
+
+        self.advice_without_other_set()
+    }
+
+    fn advice_without_other_set(&self) -> (String, Vec<NextCommand>) {
+        let name = &self.snapshot.target.name;
+        let replicas = self.memo.original_range.replicas;
+
+        let members_with_pvcs = member_count_on_volumes(self.snapshot).unwrap_or_default();
+        if members_with_pvcs > replicas
+            && matches!(
+                self.bootstrap_data.last_component,
+                LastComponent::HasMoreMembers { .. }
+            )
+        {
+            let advice = format!(
+                "{name} has the PVCs of {members_with_pvcs} members: recover it with all of them."
+            );
+            let commands = [
+                format!("operation abort {name} --give-up"),
+                format!("galera recover {name} --replicas {members_with_pvcs}"),
+            ];
+            return (
+                advice,
+                commands
+                    .iter()
+                    .map(|command| NextCommand::plugin(command))
+                    .collect(),
+            );
+        }
+
+        let advice = format!(
+            "Only you can check the other members. If one runs or has the data to keep, make it \
+             Primary, then start the pods of {name}: they join it. Bootstrap here only if none \
+             runs and you accept the loss."
+        );
+        let replicas_flag =
+            if self.began_at_zero() && manager::declared_members(self.snapshot).is_none() {
+                format!(" --replicas {replicas}")
+            } else {
+                String::new()
+            };
+
+        let losses = self.losses();
+        let bootstrap = format!(
+            "galera bootstrap {}{replicas_flag} --accept-data-loss={}",
+            self.snapshot.pod_name(self.ordinal),
+            LossToken::join(losses.iter().map(|(loss, _)| loss)).0
+        );
+        let abort = NextCommand::plugin(&format!("operation abort {name}"));
+        (advice, vec![abort, NextCommand::plugin(&bootstrap)])
+    }
+
+    /// The commands that start the pods of the StatefulSet without a bootstrap.
+    fn commands_to_join(&self) -> Vec<NextCommand> {
+        let name = &self.snapshot.target.name;
+        let mut commands = vec![NextCommand::plugin(&format!("operation abort {name}"))];
+        if self.began_at_zero() {
+            let replicas = self.memo.original_range.replicas;
+            commands.push(NextCommand::kubectl(&format!(
+                "scale statefulset {name} --replicas={replicas}"
+            )));
+        }
+        commands.push(NextCommand::plugin(&format!("wait {name} --for=synced")));
+        commands
+    }
+
+    /// Whether the StatefulSet was stopped before this operation, so that an abort starts no pod.
+    const fn began_at_zero(&self) -> bool {
+        self.memo.recovery.requested_members.is_some() || self.memo.last_stopped_grastate.is_some()
+    }
+}
+
+/// The plugin arguments that recover a StatefulSet from its current state.
+#[must_use]
+pub fn recovery_arguments(snapshot: &Snapshot) -> String {
+    let name = &snapshot.target.name;
+    let undertaking = snapshot.objects.journal_summary.known();
+    if undertaking.is_ok_and(|undertaking| undertaking.unfinished_operation.is_some()) {
+        return format!("operation resume {name}");
+    }
+
+    let is_unsized = snapshot.objects.stateful_set.replicas == 0
+        && manager::declared_members(snapshot).is_none();
+    match member_count_on_volumes(snapshot).filter(|_| is_unsized) {
+        Some(members) => format!("galera recover {name} --replicas {members}"),
+        None => format!("galera recover {name}"),
+    }
+}
+
+/// A plugin command for another StatefulSet, which may be in another namespace.
+fn command_for_other_set(
+    set: &OtherStatefulSet,
+    own_target: &Target,
+    arguments: &str,
+) -> NextCommand {
+    match &set.snapshot.target.namespace {
+        namespace if *namespace == own_target.namespace => NextCommand::plugin(arguments),
+        namespace => NextCommand::plugin(&format!("{arguments} -n {namespace}")),
+    }
+}

@@ -1,0 +1,74 @@
+//! Conditions that forbid a recovery although the StatefulSet's data directories would allow it.
+
+use std::collections::BTreeMap;
+
+use crate::decide::rules::operations as rules;
+use crate::model::disk::Disk;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::version::Version;
+
+use super::outside_members::refuse_to_stop_pods;
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::rolling::upgrade::version_from_image_tag;
+
+/// The refusal of a recovery, based on the servers that respond and the data directories that were
+/// read.
+pub fn recovery_obstacle(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> {
+    let files: BTreeMap<Ordinal, &Disk> = snapshot
+        .members
+        .iter()
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?)))
+        .chain(
+            memo.recovery
+                .data_directories
+                .iter()
+                .map(|(ordinal, disk)| (*ordinal, disk)),
+        )
+        .collect();
+
+    refuse_older_image(snapshot, memo, &files).or_else(|| {
+        let has_pods = snapshot.objects.stateful_set.replicas > 0;
+        refuse_to_stop_pods(snapshot, memo).filter(|_| has_pods)
+    })
+}
+
+fn refuse_older_image(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    files: &BTreeMap<Ordinal, &Disk>,
+) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    // The tag of a custom image may be anything.
+    let template_version =
+        version_from_image_tag(&set.layout.image).filter(|version| version.major >= 10)?;
+    let newer_data = files.iter().filter_map(|(ordinal, disk)| {
+        let version: Version = disk.upgrade_info.as_ref()?.trim().parse().ok()?;
+        Some((*ordinal, version))
+            .filter(|(_, version)| version.is_of_later_series(&template_version))
+    });
+    let (ordinal, version) = newer_data.max_by(|(_, one), (_, other)| one.cmp(other))?;
+
+    let summary = format!(
+        "the data of {} was opened by MariaDB {version}, and the pod template has {template_version}",
+        snapshot.pod_name(ordinal)
+    );
+    let refusal = Refusal::new(&rules::OLDER_IMAGE, summary)
+        .with_evidence([format!("image in the pod template: {}", set.layout.image)]);
+
+    let previous_image = memo.pod_images.values().find(|image| {
+        version_from_image_tag(image)
+            .is_some_and(|image_version| image_version.series() == version.series())
+    });
+    Some(match previous_image {
+        Some(image) => refusal.suggest_kubectl(&format!(
+            "set image sts {} {}={image}",
+            set.name, set.layout.server_container
+        )),
+        None => refusal.suggest_plugin(&format!("status {}", set.name)),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,58 @@
+use super::*;
+use crate::decide::operation::galera::outside_members::record_last_view;
+use crate::model::fact::Fact;
+use crate::model::testing::{galera_state_mut, healthy_galera};
+use crate::model::wsrep::ViewMember;
+
+fn refusal_code(change: impl Fn(&mut Snapshot)) -> Option<&'static str> {
+    let mut snapshot = healthy_galera();
+    change(&mut snapshot);
+    let mut memo = Memo::new(&snapshot);
+    memo.recovery.outside_members = record_last_view(&snapshot);
+    recovery_obstacle(&snapshot, &memo).map(|refusal| refusal.rule.code)
+}
+
+#[test]
+fn an_unobserved_outside_member_prevents_a_recovery() {
+    assert_eq!(refusal_code(|_| {}), None);
+    let with_outside_member = |name: &'static str, address: &'static str| {
+        refusal_code(move |snapshot| {
+            let view = &mut galera_state_mut(snapshot, 0).view;
+            let row = ViewMember {
+                name: name.to_owned(),
+                address: address.to_owned(),
+                ..view[0].clone()
+            };
+            view.push(row);
+        })
+    };
+
+    assert_eq!(
+        with_outside_member("db-b-0", "10.0.1.7:3306"),
+        Some("MDB767")
+    );
+    assert_eq!(
+        with_outside_member("garb", ""),
+        None,
+        "an arbitrator has no data"
+    );
+}
+
+#[test]
+fn data_of_a_newer_series_is_not_opened() {
+    let with_data_version = |version: &'static str| {
+        refusal_code(move |snapshot| {
+            snapshot.objects.stateful_set.layout.image = "mariadb:10.11.18".to_owned();
+            let Fact::Known(disk) = &mut snapshot.members.get_mut(&Ordinal(2)).unwrap().files
+            else {
+                panic!("files")
+            };
+            disk.upgrade_info = Some(version.to_owned());
+        })
+    };
+
+    assert_eq!(with_data_version("11.8.6-MariaDB\n"), Some("MDB768"));
+    for older in ["10.11.9-MariaDB", "10.6.20-MariaDB"] {
+        assert_eq!(with_data_version(older), None, "{older}");
+    }
+}

@@ -1,0 +1,230 @@
+//! Recovers a Galera cluster whose StatefulSet was scaled to 0. There is no server to stop, and the
+//! number of members is no longer recorded.
+
+use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
+use crate::decide::rules::operations as rules;
+use crate::decide::volumes::member_count_on_volumes;
+use crate::model::fact::Why;
+use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::chosen_bootstrap_node::{RecoveryRequest, foreign_pod_refusal};
+use crate::decide::operation::checks::gates::SHUTDOWN_TIMEOUT;
+use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+
+/// Decides how the recovery of a StatefulSet at 0 replicas begins. `None`: `replicas` shows the
+/// number of members, so the normal recovery applies.
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn begin_recovery_from_zero(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+) -> Result<Option<BeginDecision<()>>, Why> {
+    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let operator_members = manager::declared_members(snapshot);
+    let Some(members) = request.requested_members else {
+        let is_size_unknown = current_range.replicas == 0 && operator_members.is_none();
+        return Ok(is_size_unknown
+            .then(|| BeginDecision::Refuse(unknown_size_refusal(request, snapshot, stop_record))));
+    };
+
+    let declared_size = match operator_members {
+        Some(members) => Some(format!(
+            "spec.replicas of MariaDB {} is {members}",
+            snapshot.target.name
+        )),
+        None if current_range.replicas > 0 => {
+            Some(format!("spec.replicas is {}", current_range.replicas))
+        }
+        None => None,
+    };
+    if let Some(declared_size) = declared_size {
+        let summary = format!(
+            "--replicas is only for a StatefulSet that is scaled to 0, but {declared_size}"
+        );
+        let without_replicas = RecoveryRequest {
+            requested_members: None,
+            ..request.clone()
+        };
+        return Ok(Some(BeginDecision::Refuse(
+            Refusal::new(&rules::REPLICAS_MISMATCH, summary)
+                .suggest_plugin(&without_replicas.command_line(&snapshot.target.name)),
+        )));
+    }
+
+    if let Some(decision) = check_remaining_pods(snapshot) {
+        return Ok(Some(decision));
+    }
+    let original_range = current_range.with_replicas(members);
+    if let Some(refusal) = refuse_choice_outside_range(request, snapshot, original_range) {
+        return Ok(Some(BeginDecision::Refuse(refusal)));
+    }
+
+    let ignored_pvcs = pvcs_outside_range(snapshot, original_range)?;
+    if !ignored_pvcs.is_empty() {
+        let summary = format!(
+            "there are PVCs of more than {members} members, and the data of the others would be ignored"
+        );
+        let refusal = Refusal::new(&rules::REPLICAS_MISMATCH, summary).with_evidence(ignored_pvcs);
+        let with_all_members = RecoveryRequest {
+            requested_members: Some(member_count_from_pvcs(snapshot)),
+            ..request.clone()
+        };
+        return Ok(Some(BeginDecision::Refuse(refusal.suggest_plugin(
+            &with_all_members.command_line(&snapshot.target.name),
+        ))));
+    }
+
+    let recovery = RecoveryProgress {
+        choice: request.choice.clone(),
+        requested_members: Some(members),
+        began_at: Some(snapshot.taken_at),
+        ..RecoveryProgress::default()
+    };
+    Ok(Some(BeginDecision::from_snapshot(snapshot, ()).map_memo(
+        |memo| {
+            let memo = Memo {
+                original_range,
+                recovery,
+                ..memo
+            };
+            // The files will change, so `start` would refuse the record of the stop. This recovery
+            // removes it.
+            match stop_record {
+                Some(stop_record) => Memo {
+                    is_stop_record_current: false,
+                    was_when_scaled_delete: memo.was_when_scaled_delete
+                        || stop_record.was_when_scaled_delete,
+                    ..memo
+                },
+                None => memo,
+            }
+        },
+    )))
+}
+
+/// Waits or refuses if pods still exist. The controller stops them one by one, and under
+/// `OrderedReady` it waits at the first pod that is not Ready. The remaining servers may then be
+/// the running cluster.
+fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<()>> {
+    let pods: Vec<&Pod> = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref())
+        .collect();
+    let names = |pods: &[&Pod]| pods.iter().map(|pod| pod.name.clone()).collect::<Vec<_>>();
+
+    let stopping: Vec<&Pod> = pods
+        .iter()
+        .copied()
+        .filter(|pod| pod.deletion_timestamp.is_some())
+        .collect();
+    if !stopping.is_empty() {
+        let why = format!("{} is stopping", names(&stopping).join(", "));
+        return Some(BeginDecision::Wait {
+            why,
+            limit: SHUTDOWN_TIMEOUT,
+            after_limit: None,
+        });
+    }
+
+    let name = &snapshot.target.name;
+    let names = names(&pods);
+    if names.is_empty() {
+        return None;
+    }
+
+    let summary = format!(
+        "StatefulSet {name} is scaled to 0, but some of its pods still exist: their servers may be the running cluster"
+    );
+    let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
+        .with_evidence(names.iter().map(|pod| format!("pod/{pod}")))
+        .into_transient();
+    let refusal = refusal
+        .suggest_plugin(&format!("status {name}"))
+        .suggest_kubectl(&format!("delete pod {}", names.join(" ")));
+    Some(BeginDecision::Refuse(refusal))
+}
+
+fn refuse_choice_outside_range(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    range: OrdinalRange,
+) -> Option<Refusal> {
+    let choice = request
+        .choice
+        .as_ref()
+        .filter(|choice| !range.ordinals().any(|ordinal| ordinal == choice.ordinal))?;
+    let refusal = foreign_pod_refusal(snapshot, &snapshot.pod_name(choice.ordinal));
+    Some(refusal.suggest_plugin(&format!("galera grastate {}", snapshot.target.name)))
+}
+
+fn unknown_size_refusal(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    if stop_record.is_some() {
+        let summary =
+            format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
+        return Refusal::new(&SCALED_TO_ZERO, summary).suggest_plugin(&format!("start {name}"));
+    }
+
+    let summary = format!("StatefulSet {name} is scaled to 0: its number of members is unknown");
+    let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
+        .with_evidence([format!("spec.replicas of statefulset/{name}: 0")]);
+    if snapshot.objects.stateful_set.claim_templates.is_empty()
+        && member_count_on_volumes(snapshot) == Some(1)
+    {
+        return refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas=1"));
+    }
+
+    refusal
+        .suggest_plugin(&format!("galera grastate {name}"))
+        .suggest_plugin(
+            &RecoveryRequest {
+                requested_members: Some(member_count_from_pvcs(snapshot)),
+                ..request.clone()
+            }
+            .command_line(name),
+        )
+}
+
+/// The number of members that have PVCs, as a suggestion. The user can give another number.
+fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
+    let set = &snapshot.objects.stateful_set;
+    let claims = snapshot.objects.claims.known().into_iter().flatten();
+    let highest_ordinal = claims
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+        .filter(|ordinal| ordinal.0 < ORDINAL_LIMIT)
+        .max();
+    highest_ordinal.map_or(3, |highest_ordinal| {
+        (highest_ordinal.0 + 1)
+            .saturating_sub(set.start_ordinal)
+            .max(1)
+    })
+}
+
+/// The PVCs of ordinals outside of `range`.
+fn pvcs_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Result<Vec<String>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let is_outside_range = |ordinal: Ordinal| !range.ordinals().any(|wanted| wanted == ordinal);
+    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let outside_claims = claims.iter().filter(|claim| {
+        set.ordinal_of_claim(&claim.name)
+            .is_some_and(is_outside_range)
+    });
+    Ok(outside_claims
+        .map(|claim| format!("persistentvolumeclaim/{}", claim.name))
+        .collect())
+}

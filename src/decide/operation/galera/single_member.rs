@@ -1,0 +1,120 @@
+//! Starts a Galera cluster of one member. No other member could serve while a bootstrap pod hands
+//! the volume back to the StatefulSet, and no bootstrap pod is required: with a `gvwstate.dat` that
+//! names only itself, the member forms the primary component at an ordinary start (`pc.recovery`).
+
+use std::collections::BTreeSet;
+
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::checks::gates::{
+    SHUTDOWN_TIMEOUT, galera_state_of, pod_outside_range, verify_component_allowing_outsiders,
+    wait_decision,
+};
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::stop_record::BootstrapNode;
+use crate::decide::operation::plan::{Decision, Step};
+
+pub const fn is_single_member(memo: &Memo) -> bool {
+    memo.original_range.replicas == 1
+}
+
+/// Decides what to do after the single member was started. `None`: it was not started yet.
+pub fn decide_after_single_start(
+    snapshot: &Snapshot,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Option<Decision> {
+    if let Some(pod) = pod_outside_range(snapshot, current_range) {
+        return Some(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+    if current_range.replicas == 0 {
+        return None;
+    }
+
+    // A start that fails consumes the saved position, and the next one has a new state UUID. No
+    // other member has the old one.
+    let state_uuid = galera_state_of(snapshot, bootstrap_node.ordinal)
+        .map_or(bootstrap_node.state_uuid, |galera| {
+            galera.status.cluster_state_uuid
+        });
+    Some(
+        match verify_component_allowing_outsiders(
+            snapshot,
+            &BTreeSet::from([bootstrap_node.ordinal]),
+            state_uuid,
+        ) {
+            Ok(()) => Decision::Done,
+            Err(why) => wait_decision(why, SHUTDOWN_TIMEOUT),
+        },
+    )
+}
+
+pub fn single_member_start_steps(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Vec<Step> {
+    let pod = snapshot.pod_name(bootstrap_node.ordinal);
+    let mut steps = Vec::new();
+
+    if !memo.has_written_gvwstate {
+        let description = format!(
+            "write a gvwstate.dat that names only {pod}, so that it forms the primary component alone"
+        );
+        let action = Action::WriteGvwstate {
+            bootstrap_node,
+            datadir: datadir_path(snapshot, memo, bootstrap_node.ordinal),
+        };
+        steps.push(Step::new(
+            format!("write gvwstate.dat of {pod}"),
+            description,
+            action,
+        ));
+    }
+
+    let description = format!("start {pod}, and wait until it is Synced");
+    steps.push(
+        Step::change_range(
+            format!("start {pod}"),
+            description,
+            current_range,
+            memo.original_range,
+        )
+        .into_irreversible(),
+    );
+    steps
+}
+
+/// The path of the data directory that was read, or else the first mount path.
+fn datadir_path(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> String {
+    let from_recovery = memo
+        .recovery
+        .data_directories
+        .get(&ordinal)
+        .map(|disk| disk.datadir.clone());
+    let from_grastate = || {
+        memo.stopped_grastates
+            .get(&ordinal)
+            .and_then(|grastate| grastate.datadir.clone())
+    };
+    let from_first_mount = || {
+        snapshot
+            .objects
+            .stateful_set
+            .layout
+            .mounts
+            .first()
+            .map(|mount| mount.path.clone())
+    };
+
+    from_recovery
+        .or_else(from_grastate)
+        .or_else(from_first_mount)
+        .unwrap_or_default()
+}

@@ -1,0 +1,309 @@
+//! `start` after a planned stop: bootstraps exactly the member that stopped last.
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::election::outside::{BootstrapData, LastComponent};
+use crate::decide::rules::operations as rules;
+use crate::decide::volumes::member_count_on_volumes;
+use crate::model::fact::Why;
+use crate::model::snapshot::Snapshot;
+
+use super::bootstrap_sequence::{
+    bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
+    second_cluster_refusal, steps_to_repeat_election,
+};
+use super::outside_members::OutsideMembersCheck;
+use super::single_member::is_single_member;
+use super::{outside_members, trial_start};
+use crate::decide::operation::checks::gates::check_external_changes;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::plan::stop_record::{
+    BootstrapNode, ClusterStopRecord, StoppedGrastate,
+};
+use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+
+pub fn begin_start(
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+) -> Result<BeginDecision<()>, Why> {
+    let name = &snapshot.target.name;
+    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let Some(stop_record) = stop_record else {
+        return Ok(if current_range.replicas > 0 {
+            BeginDecision::NothingToDo(format!(
+                "{name} was not stopped by `kubectl mariadb stop`: replicas is {}",
+                current_range.replicas
+            ))
+        } else {
+            BeginDecision::Refuse(missing_stop_record_refusal(snapshot))
+        });
+    };
+
+    if current_range != stop_record.original_range
+        && (current_range.replicas > 0 || !snapshot.members.is_empty())
+    {
+        let summary = format!(
+            "{name} was stopped with `kubectl mariadb stop`, and another client has begun to start it since"
+        );
+        return Ok(BeginDecision::Refuse(
+            Refusal::new(&rules::CHANGED_OUTSIDE, summary)
+                .with_evidence([format!(
+                    "the StatefulSet has now: replicas {}, ordinals.start {}",
+                    current_range.replicas, current_range.start
+                )])
+                .suggest_plugin(&format!("status {name}")),
+        ));
+    }
+
+    let image = &snapshot.objects.stateful_set.layout.image;
+    if *image != stop_record.template_image {
+        return Ok(BeginDecision::Refuse(changed_image_refusal(
+            snapshot,
+            stop_record,
+        )));
+    }
+
+    let mut other_grastates = stop_record.grastates.clone();
+    other_grastates.remove(&stop_record.last_stopped);
+    Ok(
+        BeginDecision::from_snapshot(snapshot, ()).map_memo(|memo| Memo {
+            original_range: stop_record.original_range,
+            was_when_scaled_delete: stop_record.was_when_scaled_delete,
+            bootstrap_node: Some(BootstrapNode {
+                ordinal: stop_record.last_stopped,
+                state_uuid: stop_record.state_uuid,
+            }),
+            last_stopped_grastate: stop_record
+                .grastates
+                .get(&stop_record.last_stopped)
+                .cloned(),
+            // The state files of the other members show whether they can join at the same time.
+            // Those of the bootstrap node are read again.
+            stopped_grastates: other_grastates,
+            is_stop_record_current: false,
+            original_operator_settings: stop_record.original_operator_settings.clone(),
+            pod_images: stop_record.pod_images.clone(),
+            ..memo
+        }),
+    )
+}
+
+/// The refusal to start a cluster without a record of its stop. A single server can be started at
+/// once. With several Galera members, the state files show which one must start first.
+fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{name} was not stopped by `kubectl mariadb stop`: there is no record of which member has to start first"
+    );
+    let refusal = Refusal::new(&rules::NO_STOP_RECORD, summary);
+
+    match member_count_on_volumes(snapshot) {
+        Some(1) => refusal
+            .with_evidence([
+                "it has the volumes of a single server, which can start at once".to_owned(),
+            ])
+            .suggest_kubectl(&format!("scale statefulset {name} --replicas=1")),
+        Some(members) => refusal
+            .suggest_plugin(&format!("galera grastate {name}"))
+            .suggest_plugin(&format!("galera recover {name} --replicas {members}")),
+        None => refusal.suggest_plugin(&format!("galera grastate {name}")),
+    }
+}
+
+/// The refusal if the image has changed since the stop: the data directories may need a conversion,
+/// or may be too new (safety D4, B8).
+fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -> Refusal {
+    let set_name = &snapshot.target.name;
+    let container = &snapshot.objects.stateful_set.layout.server_container;
+    Refusal::new(
+        &rules::IMAGE_CHANGED,
+        format!("the image of {set_name} was changed while it was stopped"),
+    )
+    .with_evidence([
+        format!("image at the stop: {}", stop_record.template_image),
+        format!(
+            "image in the pod template now: {}",
+            snapshot.objects.stateful_set.layout.image
+        ),
+    ])
+    .suggest_kubectl(&format!(
+        "set image sts {set_name} {container}={}",
+        stop_record.template_image
+    ))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartProcedure;
+
+impl Procedure for StartProcedure {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        let bootstrap_node = memo.require_bootstrap_node()?;
+        if let Some(step_id) = &memo.second_cluster_step {
+            return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
+        }
+        if let Some(decision) = check_external_changes(snapshot, memo) {
+            return Ok(decision);
+        }
+
+        // The record of the stop is kept until all members are running.
+        Ok(
+            decide_after_bootstrap(snapshot, memo, bootstrap_node, current_range).unwrap_or_else(
+                || decide_while_stopped(snapshot, memo, bootstrap_node, current_range),
+            ),
+        )
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        running_cluster_summary(snapshot)
+    }
+}
+
+/// Decides what to do while no server runs.
+fn decide_while_stopped(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Decision {
+    let mut steps = Vec::new();
+    if let Some(refusal) = trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Start) {
+        return Decision::Refuse(refusal);
+    }
+
+    if !is_single_member(memo) {
+        steps.extend(trial_start::trial_step_if_required(
+            snapshot,
+            memo,
+            bootstrap_node.ordinal,
+            std::iter::empty(),
+        ));
+    }
+
+    match memo.stopped_grastates.get(&bootstrap_node.ordinal) {
+        None => {
+            let pod = snapshot.pod_name(bootstrap_node.ordinal);
+            let description = format!(
+                "read the state files of {pod} with a helper pod, and check that they are as the stop left them"
+            );
+            steps.push(Step::new(
+                format!("read the state files of {pod}"),
+                description,
+                Action::ReadStateFiles {
+                    ordinals: vec![bootstrap_node.ordinal],
+                },
+            ));
+        }
+        Some(current_grastate)
+            if memo
+                .last_stopped_grastate
+                .as_ref()
+                .is_some_and(|recorded| may_bootstrap(current_grastate, recorded)) => {}
+        // The server in the bootstrap pod has changed the files.
+        Some(_) if memo.has_bootstrapped => {
+            return Decision::Proceed(Plan {
+                steps: steps_to_repeat_election(memo, None),
+                ..Plan::default()
+            });
+        }
+        Some(current_grastate) => {
+            return Decision::Refuse(changed_files_refusal(
+                snapshot,
+                memo,
+                bootstrap_node,
+                current_grastate,
+            ));
+        }
+    }
+    steps.extend(outside_members::read_outside_volumes_step(snapshot, memo));
+
+    let bootstrap_data = BootstrapData {
+        state_uuid: bootstrap_node.state_uuid,
+        seqno: stopped_seqno(memo, bootstrap_node),
+        was_alone: true,
+        last_component: LastComponent::AllMembersRead,
+    };
+    let outside = OutsideMembersCheck::new(snapshot, memo, bootstrap_node.ordinal, bootstrap_data);
+    if let Some(refusal) = outside.refuse_any_conflict() {
+        return Decision::Refuse(refusal);
+    }
+
+    // Members that are about to be read require no caveat.
+    let notes = match outside_members::read_outside_volumes_step(snapshot, memo) {
+        Some(_) => Vec::new(),
+        None => outside.notes(),
+    };
+
+    steps.extend(bootstrap_sequence_steps(
+        snapshot,
+        memo,
+        bootstrap_node,
+        current_range,
+    ));
+    steps.extend(cleanup_steps(snapshot, memo));
+    Decision::Proceed(Plan {
+        steps,
+        notes,
+        ..Plan::default()
+    })
+}
+
+/// The seqno of the member that stopped last: as it was read again, or else as it was recorded.
+fn stopped_seqno(memo: &Memo, bootstrap_node: BootstrapNode) -> u64 {
+    let grastate = memo
+        .stopped_grastates
+        .get(&bootstrap_node.ordinal)
+        .or(memo.last_stopped_grastate.as_ref());
+    grastate
+        .and_then(|grastate| grastate.seqno)
+        .unwrap_or_default()
+}
+
+fn changed_files_refusal(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_grastate: &StoppedGrastate,
+) -> Refusal {
+    let recorded = memo
+        .last_stopped_grastate
+        .as_ref()
+        .map_or_else(|| "nothing".to_owned(), StoppedGrastate::describe);
+    let pod = snapshot.pod_name(bootstrap_node.ordinal);
+    let summary = format!(
+        "the state files of {pod} are not as `stop` left them: its server was started in the meantime"
+    );
+
+    let name = &snapshot.target.name;
+    let refusal = Refusal::new(&rules::FILES_CHANGED, summary)
+        .with_evidence([
+            format!("recorded at the stop: {recorded}"),
+            format!("grastate.dat now: {}", current_grastate.describe()),
+        ])
+        .suggest_plugin(&format!("galera grastate {name}"));
+
+    if memo.original_operator_settings.is_some() {
+        return refusal;
+    }
+    refusal.suggest_plugin(&format!(
+        "galera recover {name} --replicas {}",
+        memo.original_range.replicas
+    ))
+}
+
+/// Whether the state files are as the stop left them, or ahead because only this member has run
+/// since and was shut down gracefully.
+fn may_bootstrap(current_grastate: &StoppedGrastate, recorded: &StoppedGrastate) -> bool {
+    current_grastate.safe_to_bootstrap
+        && !current_grastate.has_gvwstate
+        && current_grastate.state_uuid == recorded.state_uuid
+        && current_grastate.seqno >= recorded.seqno
+}

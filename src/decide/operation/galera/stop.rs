@@ -1,0 +1,475 @@
+//! `stop`: a planned stop of a whole Galera cluster, one member at a time from the highest ordinal
+//! down. Each member stops only while exactly the expected members are Synced with each other. The
+//! lowest ordinal stops last, and its position is recorded.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::rules::operations as rules;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::Topology;
+
+use super::single_member::is_single_member;
+use super::trial_start;
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, check_external_changes, galera_state_of,
+    pod_outside_range, require_complete_snapshot, verify_component, wait_decision,
+};
+use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::plan::stop_record::{BootstrapNode, ClusterStopRecord};
+use crate::decide::operation::plan::undo::plan_revert;
+use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+
+pub fn begin_stop(
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+) -> Result<BeginDecision<()>, Why> {
+    let name = &snapshot.target.name;
+    let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    if range.replicas == 0 && snapshot.members.is_empty() {
+        return Ok(BeginDecision::NothingToDo(match stop_record {
+            Some(stop_record) => format!(
+                "{name} was already stopped by {} at {}",
+                stop_record.stopped_by, stop_record.stopped_at
+            ),
+            None => format!(
+                "{name} runs no pod: replicas is 0, and how it was stopped was not recorded"
+            ),
+        }));
+    }
+
+    require_complete_snapshot(snapshot)?;
+    let topology = Topology::from_snapshot(snapshot);
+    match topology {
+        Topology::Galera => {}
+        Topology::Unknown { .. } => {
+            return Err(Why::Failed(
+                "the kind of cluster is unknown: no server responds".to_owned(),
+            ));
+        }
+        other => {
+            return Ok(BeginDecision::Refuse(unsupported_topology_refusal(
+                snapshot, &other,
+            )));
+        }
+    }
+
+    let members: BTreeSet<Ordinal> = range.ordinals().collect();
+    let refuse_unhealthy = |why: String| {
+        let summary = format!(
+            "{name} is not healthy: the member that stops last might lack data of the others"
+        );
+        Ok(BeginDecision::Refuse(
+            Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary)
+                .with_evidence([why])
+                .suggest_plugin(&format!("status {name}")),
+        ))
+    };
+
+    let state_uuid = galera_state_of(snapshot, range.ordinals().next().unwrap_or(Ordinal(0)))
+        .map(|galera| galera.status.cluster_state_uuid);
+    let Some(state_uuid) = state_uuid.filter(|state_uuid| !state_uuid.is_nil()) else {
+        return refuse_unhealthy(format!(
+            "{} reports no state UUID",
+            snapshot.pod_name(Ordinal(range.start))
+        ));
+    };
+    if let Some(pod) = pod_outside_range(snapshot, range) {
+        return refuse_unhealthy(format!(
+            "{} still exists, but its ordinal is not in the StatefulSet any more",
+            pod.name
+        ));
+    }
+    if let Err(why) = verify_component(snapshot, &members, state_uuid) {
+        return refuse_unhealthy(why);
+    }
+
+    let bootstrap_node = BootstrapNode {
+        ordinal: Ordinal(range.start),
+        state_uuid,
+    };
+    Ok(
+        BeginDecision::from_snapshot(snapshot, ()).map_memo(|memo| Memo {
+            bootstrap_node: Some(bootstrap_node),
+            is_stop_record_current: false,
+            ..memo
+        }),
+    )
+}
+
+fn unsupported_topology_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
+    let name = &snapshot.target.name;
+    let (kind, instead) = match topology {
+        Topology::Replication { .. } => (
+            "a replication cluster",
+            "`stop` and `start` support only Galera",
+        ),
+        Topology::Single => (
+            "a single server",
+            "it needs no order, so scale it to 0 and back",
+        ),
+        Topology::Independent | Topology::Galera | Topology::Unknown { .. } => {
+            ("no cluster", "its servers do not replicate from each other")
+        }
+    };
+
+    Refusal::new(
+        &rules::UNSUPPORTED_TOPOLOGY,
+        format!("{name} is {kind}: {instead}"),
+    )
+    .suggest_kubectl(&format!("scale sts {name} --replicas 0"))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopProcedure;
+
+impl Procedure for StopProcedure {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        let set = &snapshot.objects.stateful_set;
+        let current_range = OrdinalRange::from_stateful_set(set);
+        let last_member = memo.require_bootstrap_node()?;
+
+        if let Some(decision) = check_external_changes(snapshot, memo) {
+            return Ok(decision);
+        }
+        if let Some(refusal) = trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Stop)
+            .filter(|_| current_range.replicas > 0)
+        {
+            return Ok(Decision::Refuse(refusal));
+        }
+
+        if set.deletes_claims_when_scaled {
+            // If members have stopped since it was set to Retain, another client has changed it
+            // back.
+            let is_original_setting =
+                memo.was_when_scaled_delete && current_range == memo.original_range;
+            return Ok(if is_original_setting {
+                Decision::Proceed(plan_remaining_steps(
+                    snapshot,
+                    memo,
+                    last_member,
+                    current_range,
+                ))
+            } else {
+                Decision::Refuse(when_scaled_changed_refusal(snapshot))
+            });
+        }
+
+        if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)? {
+            return Ok(Decision::Refuse(refusal));
+        }
+        if let Some(pod) = pod_outside_range(snapshot, current_range) {
+            return Ok(wait_decision(
+                format!("{} is stopping", pod.name),
+                SHUTDOWN_TIMEOUT,
+            ));
+        }
+
+        if current_range.replicas > 0 {
+            if let Some(refusal) = refuse_after_kill(snapshot, memo, current_range) {
+                return Ok(Decision::Refuse(refusal));
+            }
+            // Read the files before the other members are checked: without quorum they would never
+            // agree.
+            if unread_stopped_members(memo, current_range).next().is_some() {
+                return Ok(Decision::Proceed(plan_remaining_steps(
+                    snapshot,
+                    memo,
+                    last_member,
+                    current_range,
+                )));
+            }
+            return Ok(
+                match verify_component(
+                    snapshot,
+                    &current_range.ordinals().collect(),
+                    last_member.state_uuid,
+                ) {
+                    Err(why) => wait_decision(why, CONVERGENCE_TIMEOUT),
+                    Ok(()) => Decision::Proceed(plan_remaining_steps(
+                        snapshot,
+                        memo,
+                        last_member,
+                        current_range,
+                    )),
+                },
+            );
+        }
+
+        if unread_stopped_members(memo, current_range).next().is_some() {
+            return Ok(Decision::Proceed(plan_remaining_steps(
+                snapshot,
+                memo,
+                last_member,
+                current_range,
+            )));
+        }
+        if let Some(refusal) = refuse_unless_last_has_all_data(snapshot, memo, last_member) {
+            return Ok(Decision::Refuse(refusal));
+        }
+        Ok(if memo.is_stop_record_current {
+            Decision::Done
+        } else {
+            Decision::Proceed(plan_remaining_steps(
+                snapshot,
+                memo,
+                last_member,
+                current_range,
+            ))
+        })
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let name = &snapshot.target.name;
+        let Some(stop_record) = stop_record else {
+            return OperationSummary::new(format!("{name} is stopped."));
+        };
+
+        let last_pod = stop_record.last_stopped.pod_name(name);
+        let position = stop_record
+            .grastates
+            .get(&stop_record.last_stopped)
+            .map_or_else(String::new, |grastate| {
+                format!(" at {}", grastate.describe())
+            });
+        OperationSummary::new(format!("{name} is stopped. {last_pod} stopped last{position}: it has all data, and `start` begins with it."))
+            .suggest_plugin(&format!("start {name}"))
+    }
+
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        plan_revert(snapshot, memo, started_steps, true)
+    }
+}
+
+/// The members that have stopped, and whose state files were not read yet.
+fn unread_stopped_members(
+    memo: &Memo,
+    current_range: OrdinalRange,
+) -> impl Iterator<Item = Ordinal> {
+    memo.original_range.ordinals().filter(move |ordinal| {
+        !current_range.ordinals().any(|wanted| wanted == *ordinal)
+            && !memo.stopped_grastates.contains_key(ordinal)
+    })
+}
+
+/// The refusal if a server was killed: the next one might end in the same way, and the others would
+/// lose quorum.
+fn refuse_after_kill(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    current_range: OrdinalRange,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let is_stopped = |ordinal: &Ordinal| !current_range.ordinals().any(|wanted| wanted == *ordinal);
+    let (ordinal, grastate) = memo
+        .stopped_grastates
+        .iter()
+        .find(|(ordinal, grastate)| is_stopped(ordinal) && !grastate.was_shut_down_gracefully())?;
+
+    let pod = snapshot.pod_name(*ordinal);
+    let summary = format!(
+        "the server of {pod} was killed instead of being shut down, so no other member is stopped"
+    );
+    Some(
+        Refusal::new(&rules::KILLED_AT_STOP, summary)
+            .with_evidence([format!("grastate.dat of {pod}: {}", grastate.describe())])
+            .suggest_plugin(&format!("operation abort {name}")),
+    )
+}
+
+/// The plan of all remaining steps of the stop.
+fn plan_remaining_steps(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Plan {
+    let mut steps = Vec::new();
+    if current_range.replicas > 0 && !is_single_member(memo) {
+        steps.extend(trial_start::trial_step_if_required(
+            snapshot,
+            memo,
+            bootstrap_node.ordinal,
+            current_range.ordinals(),
+        ));
+    }
+    if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+        steps.push(Step::retain_pvcs());
+    }
+
+    let unread_members: Vec<Ordinal> = unread_stopped_members(memo, current_range).collect();
+    for ordinal in unread_members.into_iter().rev() {
+        steps.push(read_state_files_step(snapshot, bootstrap_node, ordinal));
+    }
+
+    for remaining in (0..current_range.replicas).rev() {
+        let pod = snapshot.pod_name(Ordinal(current_range.start + remaining));
+        let from = current_range.with_replicas(remaining + 1);
+        let to = current_range.with_replicas(remaining);
+        let step = if remaining > 0 {
+            Step::change_range(
+                format!("stop {pod}"),
+                format!("stop {pod}, and wait until the others agree that it has left"),
+                from,
+                to,
+            )
+        } else {
+            Step::change_range(
+                format!("stop {pod}"),
+                format!("stop {pod}, the last member: no client can read or write after this step"),
+                from,
+                to,
+            )
+            .into_irreversible()
+        };
+        steps.extend([
+            step,
+            read_state_files_step(
+                snapshot,
+                bootstrap_node,
+                Ordinal(current_range.start + remaining),
+            ),
+        ]);
+    }
+
+    if !memo.is_stop_record_current {
+        // The positions are not known yet. They are added when the step is carried out.
+        let stop_record = Box::new(build_stop_record(snapshot, memo, bootstrap_node));
+        let description = "record how the cluster was stopped, for `start`";
+        steps.push(Step::new(
+            "write it down",
+            description,
+            Action::RecordStop { stop_record },
+        ));
+    }
+
+    let notes = vec![format!(
+        "The database is down until you run `kubectl mariadb start {}`. No row is lost.",
+        snapshot.target.name
+    )];
+    Plan {
+        steps,
+        notes,
+        ..Plan::default()
+    }
+}
+
+fn read_state_files_step(
+    snapshot: &Snapshot,
+    bootstrap_node: BootstrapNode,
+    ordinal: Ordinal,
+) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let purpose = if ordinal == bootstrap_node.ordinal {
+        "that it has all data"
+    } else {
+        "that its server was shut down, not killed"
+    };
+
+    let description =
+        format!("read the state files of {pod} with a helper pod, and check {purpose}");
+    Step::new(
+        format!("read the state files of {pod}"),
+        description,
+        Action::ReadStateFiles {
+            ordinals: vec![ordinal],
+        },
+    )
+}
+
+fn build_stop_record(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+) -> ClusterStopRecord {
+    ClusterStopRecord {
+        stopped_at: snapshot.taken_at,
+        stopped_by: String::new(),
+        original_range: memo.original_range,
+        was_when_scaled_delete: memo.was_when_scaled_delete,
+        last_stopped: bootstrap_node.ordinal,
+        state_uuid: bootstrap_node.state_uuid,
+        grastates: memo.stopped_grastates.clone(),
+        pod_images: memo.pod_images.clone(),
+        template_image: snapshot.objects.stateful_set.layout.image.clone(),
+        original_operator_settings: memo.original_operator_settings.clone(),
+    }
+}
+
+/// The refusal unless the files of the last member show that it has all data.
+fn refuse_unless_last_has_all_data(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+) -> Option<Refusal> {
+    let last_grastate = memo.stopped_grastates.get(&bootstrap_node.ordinal)?;
+    let highest_seqno = memo
+        .stopped_grastates
+        .values()
+        .map(|grastate| grastate.seqno)
+        .max()
+        .flatten();
+    let has_all_data = last_grastate.safe_to_bootstrap
+        && !last_grastate.has_gvwstate
+        && last_grastate.state_uuid == bootstrap_node.state_uuid
+        && last_grastate.seqno.is_some()
+        && last_grastate.seqno == highest_seqno
+        && memo
+            .stopped_grastates
+            .values()
+            .all(|grastate| grastate.state_uuid == bootstrap_node.state_uuid);
+
+    let evidence = memo.stopped_grastates.iter().map(|(ordinal, grastate)| {
+        format!(
+            "grastate.dat of {}: {}",
+            snapshot.pod_name(*ordinal),
+            grastate.describe()
+        )
+    });
+    (!has_all_data).then(|| {
+        let name = &snapshot.target.name;
+        Refusal::new(
+            &rules::LAST_MEMBER_UNVERIFIED,
+            format!(
+                "{} stopped last, but its state files do not show that it has all data",
+                snapshot.pod_name(bootstrap_node.ordinal)
+            ),
+        )
+        .with_evidence(evidence)
+        .suggest_plugin(&format!("galera grastate {name}"))
+        .suggest_plugin(&format!("operation abort {name} --give-up"))
+        .suggest_plugin(&format!(
+            "galera recover {name} --replicas {}",
+            memo.original_range.replicas
+        ))
+    })
+}
+
+/// The refusal after another client has set `whenScaled` to `Delete`.
+pub fn when_scaled_changed_refusal(snapshot: &Snapshot) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "another client changed {name} during this operation: stopping a member would delete its PVC"
+    );
+    let path = "spec.persistentVolumeClaimRetentionPolicy.whenScaled";
+    Refusal::new(&rules::CHANGED_OUTSIDE, summary).with_evidence([format!("{path}: Delete")]).suggest_kubectl(&format!(
+        "patch sts {name} --type merge -p {{\"spec\":{{\"persistentVolumeClaimRetentionPolicy\":{{\"whenScaled\":\"Retain\"}}}}}}"
+    ))
+}

@@ -1,0 +1,103 @@
+//! Aborts an operation, as long as nothing irreversible was begun.
+
+use crate::decide::finding::NextCommand;
+use crate::decide::rules::operations as rules;
+use crate::model::snapshot::Snapshot;
+
+use super::journal::Operation;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::undo::range_changes_to_revert;
+use crate::decide::operation::plan::{Decision, Refusal};
+
+/// Decides the next step of an abort, or refuses it if the operation is irreversible by now.
+#[must_use]
+pub fn plan_operation_abort(snapshot: &Snapshot, operation: &Operation) -> Decision {
+    let Operation {
+        goal,
+        memo,
+        task,
+        started_steps,
+        ..
+    } = operation;
+
+    // Another client that has changed the range has taken over. A physical restore is the
+    // exception: a new range does not bring replaced data back.
+    let is_still_in_control = *goal == Goal::PhysicalRestore
+        || range_changes_to_revert(
+            memo,
+            started_steps,
+            OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set),
+        )
+        .is_some();
+    if !operation.can_abort() && is_still_in_control {
+        return Decision::Refuse(irreversible_refusal(snapshot, operation));
+    }
+
+    task.plan_abort(snapshot, memo, started_steps)
+}
+
+/// Removes those suggested commands from a refusal that would be refused too, because the operation
+/// is irreversible by now.
+#[must_use]
+pub fn drop_unavailable_commands(
+    snapshot: &Snapshot,
+    operation: &Operation,
+    mut refusal: Refusal,
+) -> Refusal {
+    let abort_refusal = match plan_operation_abort(snapshot, operation) {
+        Decision::Refuse(abort_refusal)
+            if operation.goal == Goal::Scale
+                && abort_refusal.rule.code == rules::IRREVERSIBLE.code =>
+        {
+            abort_refusal
+        }
+        _ => return refusal,
+    };
+
+    let is_unavailable = |command: &NextCommand| match command {
+        NextCommand::Plugin(words) if words.iter().any(|word| word == "--give-up") => false,
+        NextCommand::Plugin(words) => {
+            words[0] == operation.goal.command_name()
+                || words.join(" ").starts_with("operation abort")
+        }
+        NextCommand::Kubectl(_) | NextCommand::KubectlToFile { .. } => false,
+    };
+
+    if refusal.suggested_commands.iter().any(is_unavailable) {
+        refusal.suggested_commands.retain(|command| {
+            !is_unavailable(command) && !abort_refusal.suggested_commands.contains(command)
+        });
+        refusal
+            .suggested_commands
+            .extend(abort_refusal.suggested_commands);
+        refusal.evidence.push(
+            "this operation cannot be aborted any more: correct this, then resume it".to_owned(),
+        );
+        refusal.evidence.extend(abort_refusal.evidence);
+    }
+
+    refusal
+}
+
+fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
+    let name = &snapshot.target.name;
+    let irreversible_step = operation
+        .started_steps
+        .iter()
+        .find(|step| step.is_irreversible)
+        .map_or("", |step| operation.describe_step(&step.id));
+    let alternative = operation.goal.advice_instead_of_abort();
+
+    let refusal = Refusal::new(
+        &rules::IRREVERSIBLE,
+        format!(
+            "this {} of {name} cannot be aborted any more: {alternative}",
+            operation.goal.command_name()
+        ),
+    );
+    refusal
+        .with_evidence([format!("begun: {irreversible_step}")])
+        .suggest_plugin(&format!("operation resume {name}"))
+        .suggest_plugin(&format!("operation abort {name} --give-up"))
+}

@@ -1,0 +1,72 @@
+//! Ends an operation that has nothing left to do. The operation restores what it has paused and
+//! finishes its journal, so that it blocks neither mariadb-operator nor the next command.
+
+use crate::model::galera::GaleraComponents;
+use crate::model::snapshot::Snapshot;
+
+use super::journal::Operation;
+use crate::decide::operation::manager::settings;
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::procedure::OperationSummary;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::undo::step_to_restore_when_scaled;
+
+impl Operation {
+    /// The summary of the completed operation.
+    #[must_use]
+    pub fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        if self.goal.elects_bootstrap_node() && self.memo.bootstrap_node.is_none() {
+            return OperationSummary::new(format!(
+                "{} is running: its members have formed a primary component by themselves, and all \
+                 are Synced. No member was bootstrapped by this command.",
+                snapshot.target.name
+            ));
+        }
+
+        self.task.completion_summary(snapshot, stop_record)
+    }
+
+    /// The steps to run before a refusal ends the operation. `None`: the operation has work to
+    /// resume or to abort, or has changed nothing at all.
+    #[must_use]
+    pub fn closing_steps(&self, snapshot: &Snapshot) -> Option<Vec<Step>> {
+        let memo = &self.memo;
+
+        let started_actions = self.started_steps.iter().map(|step| &step.action);
+        let has_only_suspended = started_actions
+            .filter(|action| action.properties().counts_as_change)
+            .all(|action| matches!(action, Action::SetOperatorSettings { .. }));
+        let is_before_election = self.goal.elects_bootstrap_node() && memo.bootstrap_node.is_none();
+        let has_no_work =
+            self.goal.suspends_operator() && (has_only_suspended || is_before_election);
+
+        let serves_as_before = GaleraComponents::from_snapshot(snapshot)
+            .primary_components()
+            .next()
+            .is_some()
+            && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
+                == memo.original_range
+            && settings::check_settings_unchanged(snapshot, memo).is_none();
+
+        let should_close =
+            has_no_work && serves_as_before && !self.is_aborting && !self.has_changed_nothing();
+        should_close.then(|| self.steps_to_restore_settings(snapshot))
+    }
+
+    /// The closing steps that remain. The operator may change the StatefulSet as soon as it is
+    /// resumed, so this does not depend on the state of the cluster.
+    #[must_use]
+    pub fn steps_to_restore_settings(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let mut steps = Vec::new();
+        steps.extend(step_to_restore_when_scaled(snapshot, &self.started_steps));
+        steps.extend(settings::restore_operator_settings_step(
+            snapshot, &self.memo,
+        ));
+        steps
+    }
+}

@@ -1,0 +1,514 @@
+//! For an operation that is given up: what it has changed, and the commands that finish the work
+//! manually.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use crate::decide::finding::NextCommand;
+use crate::decide::helper::{GrastateChange, TrialResult};
+use crate::model::fact::Fact;
+use crate::model::galera::GaleraComponents;
+use crate::model::grastate::Grastate;
+use crate::model::kubernetes::{Container, ContainerState, StatefulSet};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::{Member, Snapshot};
+use crate::model::topology::Topology;
+
+use super::journal::{Journal, Operation};
+use super::task::Task;
+use crate::decide::operation::checks::init_containers::requires_template_change;
+use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::galera::bootstrap_sequence::{joiner_range, max_joiner_count};
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::rebuild::replica::{RebuildReplica, has_parking_finalizer};
+
+/// The state in which a given-up operation leaves the cluster, and the commands that finish it
+/// manually.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ManualCompletion {
+    /// One line for each change and for each pod.
+    pub state_lines: Vec<String>,
+    /// The commands to run, in order.
+    pub commands: Vec<NextCommand>,
+}
+
+/// Describes how to finish an operation manually. `journal` is `None` if it cannot be read; the
+/// original state is unknown then.
+#[must_use]
+pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) -> ManualCompletion {
+    let operation = journal.and_then(|journal| journal.current.as_ref());
+    let mut state_lines: Vec<String> = operation.map_or_else(
+        || describe_current_spec(snapshot),
+        |operation| describe_changes(snapshot, operation),
+    );
+    state_lines.extend(
+        snapshot
+            .members
+            .iter()
+            .map(|(ordinal, member)| describe_pod(snapshot, *ordinal, member)),
+    );
+
+    // The warning of an in-place restore is left out: it names commands that `--give-up` replaces.
+    let is_not_in_place_restore =
+        |operation: &&Operation| !matches!(operation.task, Task::InPlaceRestore(_));
+    state_lines.extend(
+        operation
+            .filter(is_not_in_place_restore)
+            .and_then(|operation| operation.blocked_writes_warning(snapshot)),
+    );
+
+    let mut builder = ManualCommandList {
+        snapshot,
+        commands: Vec::new(),
+    };
+    let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
+    match operation.map(|operation| {
+        (
+            &operation.task,
+            operation.memo.original_range.replicas.to_string(),
+        )
+    }) {
+        Some((Task::PhysicalRestore(replacing), members)) if replacing.is_incomplete() => {
+            builder.push_plugin(&[
+                "restore",
+                &snapshot.target.name,
+                "--method",
+                "physical",
+                "--from",
+                &replacing.point.location,
+                "--replicas",
+                &members,
+            ]);
+        }
+        _ => builder.push_range_commands(operation, has_stop_record),
+    }
+    if let Some(operation) = operation {
+        builder.push_remaining_commands(operation);
+    }
+    builder.push_plugin(&["status", &snapshot.target.name]);
+
+    ManualCompletion {
+        state_lines,
+        commands: builder.commands,
+    }
+}
+
+fn describe_current_spec(snapshot: &Snapshot) -> Vec<String> {
+    let set = &snapshot.objects.stateful_set;
+    vec![format!(
+        "replicas {}, ordinals.start {}, whenScaled {}",
+        set.replicas,
+        set.start_ordinal,
+        when_scaled_policy(set.deletes_claims_when_scaled)
+    )]
+}
+
+const fn when_scaled_policy(deletes_pvcs: bool) -> &'static str {
+    if deletes_pvcs { "Delete" } else { "Retain" }
+}
+
+/// Describes each field that the operation may have changed, with its original value.
+fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
+    let set = &snapshot.objects.stateful_set;
+    let original_range = operation.memo.original_range;
+    let describe_field = |name: &str, now: String, before: String| {
+        if now == before {
+            format!("{name}: {now}, as before")
+        } else {
+            format!("{name}: {now}; before: {before}")
+        }
+    };
+    let mut lines = vec![
+        describe_field(
+            "replicas",
+            set.replicas.to_string(),
+            original_range.replicas.to_string(),
+        ),
+        describe_field(
+            "ordinals.start",
+            set.start_ordinal.to_string(),
+            original_range.start.to_string(),
+        ),
+        describe_field(
+            "whenScaled",
+            when_scaled_policy(set.deletes_claims_when_scaled).to_owned(),
+            when_scaled_policy(operation.memo.was_when_scaled_delete).to_owned(),
+        ),
+    ];
+
+    if let Some((from, to)) = operation
+        .started_steps
+        .iter()
+        .find_map(|step| step.action.rollout_change())
+    {
+        let partition =
+            crate::decide::operation::plan::action::RolloutSettings::from_snapshot(snapshot)
+                .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
+        lines.push(describe_field(
+            "image",
+            set.layout.image.clone(),
+            from.image.clone(),
+        ));
+        lines.push(describe_field(
+            "partition",
+            partition,
+            from.partition.to_string(),
+        ));
+        lines.push(format!("image that was to be rolled out: {}", to.image));
+    }
+
+    if let Task::InPlaceRestore(restoring) = &operation.task
+        && restoring.is_incomplete()
+    {
+        lines.push(format!(
+            "databases {}: may be incomplete; before: as in {}",
+            restoring.database_names(),
+            restoring.save_to
+        ));
+    }
+    if let Task::StagedRestore(restore) = &operation.task {
+        lines.extend(restore.leftovers());
+    }
+    if let Task::PhysicalRestore(replacing) = &operation.task {
+        if replacing.is_incomplete() {
+            let partial =
+                "data directories: may be partly replaced, so that no server must start on them";
+            lines.push(partial.to_owned());
+        }
+        lines.extend(operation.task.final_remarks(snapshot));
+    }
+
+    let describe_grastate = |state: &Option<Grastate>| {
+        state.as_ref().map_or_else(
+            || "none".to_owned(),
+            |state| {
+                let seqno = state
+                    .seqno
+                    .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+                format!(
+                    "{}:{seqno}, safe_to_bootstrap {}",
+                    state.uuid,
+                    u8::from(state.safe_to_bootstrap == Some(true))
+                )
+            },
+        )
+    };
+    lines.extend(operation.started_steps.iter().filter(|step| !step.is_reversal).filter_map(|step| match &step.action {
+        Action::WriteGrastate { ordinal, change: GrastateChange { before, after }, .. } => {
+            Some(format!("grastate.dat of {}: written as {}; before: {}", snapshot.pod_name(*ordinal), describe_grastate(after), describe_grastate(before)))
+        }
+        Action::ReplaceDataWithCopy { ordinal, .. } if matches!(&operation.task, Task::RebuildReplica(rebuild) if !rebuild.is_data_replaced) => Some(format!(
+            "data of {}: being replaced by a copy; no server can start on it until it is rebuilt",
+            snapshot.pod_name(*ordinal)
+        )),
+        Action::InvalidatePosition { ordinal, .. } => {
+            Some(format!("data of {}: marked as not to be trusted, so that its next start takes an SST", snapshot.pod_name(*ordinal)))
+        }
+        _ => None,
+    }));
+
+    lines
+}
+
+fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> String {
+    let Some(pod) = &member.pod else {
+        return format!("{}: no pod", snapshot.pod_name(ordinal));
+    };
+
+    let container = pod
+        .containers
+        .iter()
+        .find(|container| container.name == snapshot.objects.stateful_set.layout.server_container);
+    let status = match container.map(|container| &container.state) {
+        Some(ContainerState::Running { .. }) => "running".to_owned(),
+        Some(ContainerState::Terminated(end)) => format!("ended with exit code {}", end.exit_code),
+        Some(ContainerState::Waiting { reason, .. }) => reason.clone(),
+        Some(ContainerState::Unreported) | None => pod.phase.clone(),
+    };
+    let blocking_init =
+        pod.blocking_init_container(&snapshot.objects.stateful_set.layout.server_container);
+    let status = blocking_init.map_or(status, Container::describe_as_init);
+
+    let galera = match &member.server {
+        Fact::Known(server) => server
+            .galera
+            .as_ref()
+            .map(|galera| format!(", {}", galera.status.state_comment)),
+        Fact::Unknown(_) => None,
+    };
+
+    format!("{}: {status}{}", pod.name, galera.unwrap_or_default())
+}
+
+/// Collects the commands that finish a given-up operation manually.
+struct ManualCommandList<'a> {
+    snapshot: &'a Snapshot,
+    commands: Vec<NextCommand>,
+}
+
+impl ManualCommandList<'_> {
+    fn push_plugin(&mut self, arguments: &[&str]) {
+        self.commands.push(NextCommand::Plugin(
+            arguments.iter().map(|word| (*word).to_owned()).collect(),
+        ));
+    }
+
+    fn push_kubectl(&mut self, arguments: &[&str]) {
+        self.commands.push(NextCommand::Kubectl(
+            arguments.iter().map(|word| (*word).to_owned()).collect(),
+        ));
+    }
+
+    fn push_spec_patch(&mut self, spec: &serde_json::Value) {
+        let spec = json!({"spec": spec}).to_string();
+        self.push_kubectl(&[
+            "patch",
+            "statefulset",
+            &self.snapshot.target.name,
+            "--type=merge",
+            "-p",
+            &spec,
+        ]);
+    }
+
+    fn push_range_patch(&mut self, to: OrdinalRange) {
+        let ordinals = if to.start == 0 {
+            json!(null)
+        } else {
+            json!({"start": to.start})
+        };
+        self.push_spec_patch(&json!({"replicas": to.replicas, "ordinals": ordinals}));
+    }
+
+    /// Adds the commands that lead from the running members to the full range.
+    fn push_range_commands(&mut self, operation: Option<&Operation>, has_stop_record: bool) {
+        let snapshot = self.snapshot;
+        let set = &self.snapshot.objects.stateful_set;
+        let name = snapshot.target.name.as_str();
+        let mut current_range = OrdinalRange::from_stateful_set(set);
+        let original_range = operation.map_or_else(
+            || range_of_pods_and_pvcs(set, snapshot),
+            |operation| operation.memo.original_range,
+        );
+        let is_galera = match Topology::from_snapshot(snapshot) {
+            Topology::Galera => true,
+            Topology::Unknown { .. } => operation.is_none_or(|operation| match &operation.task {
+                Task::PhysicalRestore(replacing) => replacing.is_galera(),
+                _ => operation.goal.is_galera_only(),
+            }),
+            _ => false,
+        };
+        let has_primary = GaleraComponents::from_snapshot(snapshot)
+            .primary_components()
+            .next()
+            .is_some();
+
+        let bootstrap_node = operation.and_then(|operation| operation.memo.bootstrap_node);
+        if let Some((operation, bootstrap_node)) = operation.zip(bootstrap_node)
+            && let Some(pod) = snapshot
+                .members
+                .get(&bootstrap_node.ordinal)
+                .and_then(|member| member.pod.as_ref())
+            && pod.name == bootstrap_pod_name(name, bootstrap_node.ordinal)
+        {
+            let all_joiners_range = joiner_range(
+                &operation.memo,
+                bootstrap_node,
+                max_joiner_count(&operation.memo, bootstrap_node),
+            );
+            if has_primary {
+                // The other members must have the data before the bootstrap pod is deleted.
+                if current_range != all_joiners_range {
+                    self.push_range_patch(all_joiners_range);
+                }
+                self.push_plugin(&["wait", name, "--for=synced"]);
+            }
+            self.push_kubectl(&["delete", "pod", &pod.name]);
+        }
+
+        // After an unclear trial, the start program waits until all members run, and then
+        // bootstraps one of them itself.
+        if !has_primary
+            && operation.is_some_and(|operation| {
+                matches!(
+                    operation.memo.trial_result,
+                    Some(TrialResult::Inconclusive(_))
+                )
+            })
+        {
+            return self.push_range_patch(original_range);
+        }
+
+        if is_galera && !has_primary {
+            if operation
+                .is_some_and(|operation| requires_template_change(snapshot, &operation.memo))
+            {
+                self.push_kubectl(&["edit", "statefulset", name]);
+            }
+            if current_range.replicas == 0 && current_range.start != original_range.start {
+                current_range.start = original_range.start;
+                self.push_range_patch(current_range);
+            }
+            let members = original_range.replicas.to_string();
+            let operator_bootstraps = manager::manager_bootstraps(snapshot);
+            return match current_range.replicas {
+                0 if has_stop_record => self.push_plugin(&["start", name]),
+                0 if !operator_bootstraps => {
+                    self.push_plugin(&["galera", "recover", name, "--replicas", &members]);
+                }
+                _ => {
+                    if current_range != original_range && !operator_bootstraps {
+                        self.push_range_patch(original_range);
+                    }
+                    self.push_plugin(&["galera", "recover", name]);
+                }
+            };
+        }
+
+        if current_range != original_range
+            && !operation.is_some_and(|operation| operation.goal == Goal::Scale)
+        {
+            self.push_range_patch(original_range);
+        }
+    }
+
+    /// Adds the commands for everything except the range that differs from the original state.
+    fn push_remaining_commands(&mut self, operation: &Operation) {
+        let snapshot = self.snapshot;
+        let set = &self.snapshot.objects.stateful_set;
+        let name = snapshot.target.name.as_str();
+        if let Some(primary_move) = operation.task.primary_move()
+            && operation.blocked_writes_warning(snapshot).is_some()
+        {
+            let intended_primary = if primary_move.has_begun_promotion {
+                primary_move.to
+            } else {
+                primary_move.from
+            };
+            self.push_plugin(&[
+                "sql",
+                name,
+                "--on",
+                &snapshot.pod_name(intended_primary),
+                "--write",
+                "-e",
+                "SET GLOBAL read_only=OFF",
+            ]);
+        }
+
+        if let Some((_, to)) = operation
+            .started_steps
+            .iter()
+            .find_map(|step| step.action.rollout_change())
+        {
+            self.push_plugin(&["upgrade", name, "--image", &to.image]);
+        }
+
+        match &operation.task {
+            Task::Rebuild(rebuild) => {
+                self.push_plugin(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
+            }
+            Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
+            Task::InPlaceRestore(restoring) => {
+                for ordinal in restoring.still_read_only(snapshot) {
+                    self.push_plugin(&[
+                        "sql",
+                        name,
+                        "--on",
+                        &snapshot.pod_name(ordinal),
+                        "--write",
+                        "-e",
+                        "SET GLOBAL read_only=OFF",
+                    ]);
+                }
+                if restoring
+                    .saved
+                    .as_ref()
+                    .is_some_and(|saved| saved.dump.is_some())
+                {
+                    self.push_plugin(&["restore", name, "--from", &restoring.save_to]);
+                }
+            }
+            Task::StagedRestore(restore) => {
+                let query = format!(
+                    "SHOW DATABASES LIKE '{}%'",
+                    restore.job.scope.control_database
+                );
+                self.push_plugin(&["sql", name, "-e", &query]);
+            }
+            Task::Scale(scale) => {
+                self.push_plugin(&["scale", name, "--replicas", &scale.replicas.to_string()]);
+            }
+            _ => {}
+        }
+
+        if operation.memo.was_when_scaled_delete && !set.deletes_claims_when_scaled {
+            self.push_spec_patch(
+                &json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
+            );
+        }
+        if operation
+            .memo
+            .original_operator_settings
+            .as_ref()
+            .is_some_and(|before| !before.is_suspended)
+            && manager::operator_settings(snapshot).is_some_and(|now| now.is_suspended)
+        {
+            self.push_plugin(&["unsuspend", name]);
+        }
+    }
+}
+
+impl ManualCommandList<'_> {
+    /// Adds the commands for an unfinished replica rebuild. The server must not start on data that
+    /// is being replaced. In every other case its pod must be released, or it would never start.
+    fn push_rebuild_commands(&mut self, renewed: &RebuildReplica, operation: &Operation) {
+        let pod = self.snapshot.pod_name(renewed.ordinal);
+        let is_replacing_data = !renewed.lost_claims.is_empty()
+            || operation
+                .started_steps
+                .iter()
+                .any(|step| matches!(step.action, Action::ReplaceDataWithCopy { .. }));
+
+        if has_parking_finalizer(self.snapshot, renewed.ordinal)
+            && (renewed.is_data_replaced || !is_replacing_data)
+        {
+            self.push_kubectl(&[
+                "patch",
+                "pod",
+                &pod,
+                "--type=merge",
+                "-p",
+                r#"{"metadata":{"finalizers":null}}"#,
+            ]);
+        }
+        if !renewed.is_data_replaced {
+            self.push_plugin(&["rebuild", &pod]);
+        }
+    }
+}
+
+/// The range of ordinals that have a pod or a PVC.
+fn range_of_pods_and_pvcs(set: &StatefulSet, snapshot: &Snapshot) -> OrdinalRange {
+    let claims = snapshot
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name));
+    let ordinals: BTreeSet<Ordinal> = claims.chain(set.desired_ordinals()).collect();
+
+    let start = ordinals
+        .first()
+        .map_or(set.start_ordinal, |first| first.0.min(set.start_ordinal));
+    OrdinalRange {
+        start,
+        replicas: ordinals
+            .last()
+            .map_or(set.replicas, |last| last.0 + 1 - start),
+    }
+}

@@ -1,0 +1,266 @@
+//! The operation that the user requests, and the decision whether it begins.
+
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::other_controllers::OtherControllers;
+use crate::model::quantity::Quantity;
+use crate::model::snapshot::Snapshot;
+
+use super::journal::Operation;
+use super::task::Task;
+use crate::decide::operation::checks::preflight::{self, PreflightRequest};
+use crate::decide::operation::galera::{chosen_bootstrap_node, recover, start, stop};
+use crate::decide::operation::manager::{self, settings, suspension};
+use crate::decide::operation::plan::LossToken;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::primary::switchover;
+use crate::decide::operation::primary::switchover::SwitchoverRequest;
+use crate::decide::operation::primary::switchover::failover;
+use crate::decide::operation::pvc::{expand, prune};
+use crate::decide::operation::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
+use crate::decide::operation::rolling::{restart, upgrade};
+use crate::decide::operation::{rebuild, restore, scale};
+
+/// A command that begins an operation, with its arguments.
+#[derive(Clone, Debug)]
+pub enum Intent {
+    Stop,
+    Start,
+    Recover(chosen_bootstrap_node::RecoveryRequest),
+    Rebuild(rebuild::RebuildRequest),
+    Scale(scale::ScaleRequest),
+    Suspend,
+    Unsuspend,
+    Upgrade(upgrade::UpgradeRequest),
+    /// Restarts one pod, or all pods if `None`.
+    Restart(Option<Ordinal>),
+    Switchover(SwitchoverRequest),
+    Failover(failover::FailoverRequest),
+    LogicalRestore(Box<restore::RestoreRequest>),
+    PhysicalRestore(Box<PhysicalRestoreRequest>),
+    /// Deletes leftover PVCs, with the data loss that the user accepts.
+    PrunePvcs(Option<LossToken>),
+    ExpandPvcs(Quantity),
+}
+
+impl Intent {
+    #[must_use]
+    pub const fn goal(&self) -> Goal {
+        match self {
+            Self::Stop => Goal::Stop,
+            Self::Start => Goal::Start,
+            Self::Recover(request) if request.choice.is_some() => Goal::Bootstrap,
+            Self::Recover(_) => Goal::Recover,
+            Self::Rebuild(_) => Goal::Rebuild,
+            Self::Scale(_) => Goal::Scale,
+            Self::Suspend => Goal::Suspend,
+            Self::Unsuspend => Goal::Unsuspend,
+            Self::Upgrade(_) => Goal::Upgrade,
+            Self::Restart(_) => Goal::Restart,
+            Self::Switchover(_) => Goal::Switchover,
+            Self::Failover(_) => Goal::Failover,
+            Self::LogicalRestore(_) => Goal::LogicalRestore,
+            Self::PhysicalRestore(_) => Goal::PhysicalRestore,
+            Self::PrunePvcs(_) => Goal::PrunePvcs,
+            Self::ExpandPvcs(_) => Goal::ExpandPvcs,
+        }
+    }
+
+    /// The pod that the command targets, if it targets a single one.
+    #[must_use]
+    pub fn target_ordinal(&self) -> Option<Ordinal> {
+        match self {
+            Self::Recover(request) => request.choice.as_ref().map(|choice| choice.ordinal),
+            Self::Rebuild(request) => Some(request.ordinal),
+            Self::Restart(only) => *only,
+            Self::Stop
+            | Self::Start
+            | Self::Scale(_)
+            | Self::Suspend
+            | Self::Unsuspend
+            | Self::Upgrade(_) => None,
+            Self::Switchover(_)
+            | Self::Failover(_)
+            | Self::LogicalRestore(_)
+            | Self::PhysicalRestore(_)
+            | Self::PrunePvcs(_)
+            | Self::ExpandPvcs(_) => None,
+        }
+    }
+
+    /// The desired number of members, if the command scales the cluster.
+    #[must_use]
+    pub const fn desired_members(&self) -> Option<u32> {
+        match self {
+            Self::Scale(request) => Some(request.replicas),
+            _ => None,
+        }
+    }
+
+    /// The command with its arguments, as the user types it.
+    #[must_use]
+    pub fn command_line(&self, set_name: &str) -> String {
+        let subject = match (self, self.target_ordinal()) {
+            (Self::Restart(_), Some(ordinal)) => {
+                format!("{set_name} --pod {}", ordinal.pod_name(set_name))
+            }
+            (_, Some(ordinal)) => ordinal.pod_name(set_name),
+            (_, None) => set_name.to_owned(),
+        };
+
+        let flags = match self {
+            Self::Rebuild(request) if request.needs_new_volume => " --new-volume".to_owned(),
+            Self::Stop
+            | Self::Start
+            | Self::Suspend
+            | Self::Unsuspend
+            | Self::Rebuild(_)
+            | Self::Restart(_) => String::new(),
+            Self::Recover(request) => request.command_flags(),
+            Self::Scale(request) => request.command_line_flags(),
+            Self::Upgrade(request) => request.command_line_flags(),
+            Self::Switchover(request) => request.command_line_flags(),
+            Self::Failover(request) => request.command_line_flags(),
+            Self::LogicalRestore(request) => request.flags.clone(),
+            Self::PhysicalRestore(request) => request.command_line_flags(),
+            Self::PrunePvcs(accepted) => accepted.as_ref().map_or_else(String::new, |loss| {
+                format!(" --accept-data-loss={}", loss.0)
+            }),
+            Self::ExpandPvcs(size) => format!(" --size {size}"),
+        };
+
+        format!("{} {subject}{flags}", self.goal().command_name())
+    }
+
+    /// Whether this command may replace an unfinished operation. It may replace a preemptible one.
+    /// If no client holds the lock, an upgrade to another image may also replace an upgrade, and a
+    /// failover may replace one that has not promoted a server yet.
+    #[must_use]
+    pub fn can_replace(&self, unfinished: &Operation) -> bool {
+        let supersedes = match (self, &unfinished.task) {
+            (Self::Upgrade(request), _) => {
+                request.image.is_some() && unfinished.goal == Goal::Upgrade
+            }
+            (Self::Failover(_), Task::Switchover(old)) => old.is_urgent(),
+            _ => false,
+        };
+
+        // A scheduled prune does not end an expansion that is running.
+        let has_priority = !self.goal().is_preemptible()
+            || self.goal() == unfinished.goal
+            || unfinished.holder.is_none();
+        (unfinished.goal.is_preemptible() && has_priority)
+            || (supersedes && unfinished.holder.is_none() && !unfinished.is_aborting)
+    }
+
+    /// Decides on the first check whether the operation begins, and returns the state that it
+    /// stores in the journal.
+    ///
+    /// # Errors
+    /// A required fact is not known.
+    pub fn decide_begin(
+        &self,
+        snapshot: &Snapshot,
+        custody: &OtherControllers,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> Result<BeginDecision<Task>, Why> {
+        let goal = self.goal();
+        let requested_members = match self {
+            Self::Recover(request) => request.requested_members,
+            Self::PhysicalRestore(request) => request.members,
+            _ => None,
+        };
+        let command_line = self.command_line(&snapshot.target.name);
+        let repoints_services = match self {
+            Self::Switchover(request) => !request.has_external_routing,
+            Self::Failover(request) => !request.has_external_routing,
+            _ => false,
+        };
+        let preflight_request = PreflightRequest {
+            goal,
+            target_ordinal: self.target_ordinal(),
+            desired_members: self.desired_members(),
+            requested_members,
+            repoints_services,
+            command_line,
+        };
+
+        if let Some(refusal) = preflight::common_refusal(&preflight_request, snapshot, custody) {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
+        if goal.stops_or_starts_pods()
+            && let Some(refusal) = preflight::refuse_pending_pvc_deletion(snapshot)?
+        {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
+
+        let decision = self.begin_procedure(snapshot, custody, stop_record)?;
+        // Staging changes no setting that the operator would revert.
+        let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
+        Ok(if goal.suspends_operator() && !is_staged {
+            decision.map_memo(|memo| settings::with_operator_settings(snapshot, memo))
+        } else {
+            decision
+        })
+    }
+
+    fn begin_procedure(
+        &self,
+        snapshot: &Snapshot,
+        custody: &OtherControllers,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> Result<BeginDecision<Task>, Why> {
+        Ok(match self {
+            Self::Stop => {
+                stop::begin_stop(snapshot, stop_record)?.map(|()| Task::Stop(stop::StopProcedure))
+            }
+            Self::Start => start::begin_start(snapshot, stop_record)?
+                .map(|()| Task::Start(start::StartProcedure)),
+            Self::Recover(request) => recover::begin_recovery(request, snapshot, stop_record)?
+                .map(|()| Task::Recover(recover::RecoverProcedure)),
+            Self::Suspend => {
+                suspension::begin_suspend_or_unsuspend(Goal::Suspend, snapshot, stop_record)?
+                    .map(|()| Task::Suspend(suspension::SuspendOperator))
+            }
+            Self::Unsuspend => {
+                suspension::begin_suspend_or_unsuspend(Goal::Unsuspend, snapshot, stop_record)?
+                    .map(|()| Task::Unsuspend(suspension::UnsuspendOperator))
+            }
+            Self::Rebuild(request) => match rebuild::not_a_member_refusal(request, snapshot) {
+                Some(refusal) => BeginDecision::Refuse(refusal),
+                None => match rebuild::replica::begin_replica_rebuild(request, snapshot)? {
+                    Some(decision) => decision.map(Task::RebuildReplica),
+                    None => rebuild::begin_galera_rebuild(request, snapshot)?.map(Task::Rebuild),
+                },
+            },
+            Self::Scale(request) => match scale::scale_request_refusal(request, snapshot) {
+                Some(refusal) => BeginDecision::Refuse(refusal),
+                None => match manager::scale::begin_operator_scale(request, snapshot)? {
+                    Some(decision) => decision.map(Task::OperatorScale),
+                    None => scale::begin_scale(request, snapshot)?
+                        .map(|scale| Task::Scale(Box::new(scale))),
+                },
+            },
+            Self::Upgrade(request) => upgrade::begin_upgrade(request, snapshot)?
+                .map(|upgrade| Task::Upgrade(Box::new(upgrade))),
+            Self::Restart(only) => restart::begin_restart(*only, snapshot)?.map(Task::Restart),
+            Self::Switchover(request) => switchover::begin_switchover(request, snapshot)?
+                .map(|switchover| Task::Switchover(Box::new(switchover))),
+            Self::Failover(request) => failover::begin_failover(request, snapshot)?
+                .map(|switchover| Task::Switchover(Box::new(switchover))),
+            Self::PhysicalRestore(request) => {
+                PhysicalRestore::begin(request, snapshot, stop_record)?
+                    .map(|procedure| Task::PhysicalRestore(Box::new(procedure)))
+            }
+            Self::PrunePvcs(accepted) => {
+                prune::begin_prune(accepted.as_ref(), snapshot, custody, stop_record)?
+                    .map(|procedure| Task::PrunePvcs(Box::new(procedure)))
+            }
+            Self::ExpandPvcs(size) => expand::begin_expand(size, snapshot)?
+                .map(|procedure| Task::ExpandPvcs(Box::new(procedure))),
+            Self::LogicalRestore(request) => restore::begin_logical_restore(request, snapshot),
+        })
+    }
+}

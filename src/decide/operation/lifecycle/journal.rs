@@ -1,0 +1,552 @@
+//! The journal of one cluster: the current operation, who carries it out, its progress, and earlier
+//! operations.
+//!
+//! The journal is also the lock: each step begins with a write to it, which fails if another client
+//! has written since (safety E1).
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::helper::TrialResult;
+use crate::model::disk::StateFile;
+use crate::model::kubernetes::{StatefulSet, UpdateStrategy};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::task::Task;
+use crate::decide::operation::galera::recover::RecoverProcedure;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{Plan, StartedStep, Step};
+use crate::decide::operation::rolling::termination;
+use crate::decide::operation::rolling::upgrade::Upgrade;
+
+/// The maximum number of finished operations in the history.
+pub const HISTORY_LIMIT: usize = 10;
+
+/// The stored state of one cluster's operations: the current one, the record of a stop, and the
+/// history.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Journal {
+    /// The uid of the StatefulSet. A new StatefulSet with the same name is a different cluster.
+    pub set_uid: String,
+    pub current: Option<Operation>,
+    /// How `stop` stopped the cluster.
+    #[serde(rename = "stopped")]
+    pub stop_record: Option<ClusterStopRecord>,
+    /// Finished operations, the latest first.
+    #[serde(default)]
+    pub history: Vec<FinishedOperation>,
+    /// The server whose promotion was begun last. Unlike the history, this is never truncated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "primary")]
+    pub last_promoted: Option<Ordinal>,
+}
+
+/// An operation that is not finished.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Operation {
+    pub goal: Goal,
+    /// The operation is being aborted.
+    #[serde(default)]
+    #[serde(rename = "aborting")]
+    pub is_aborting: bool,
+    /// The client that carries out the operation. `None`: the lock was released, and any client may
+    /// resume at once.
+    pub holder: Option<LockHolder>,
+    /// A counter that grows with every write of the holder: a heartbeat that needs no clock.
+    #[serde(rename = "beat")]
+    pub heartbeat: u64,
+    /// The holder is asked to stop after its current step.
+    #[serde(default)]
+    #[serde(rename = "stopAsked")]
+    pub is_stop_requested: bool,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    #[serde(rename = "renewed")]
+    pub renewed_at: Timestamp,
+    /// The plan that the user confirmed.
+    #[serde(rename = "plan")]
+    pub confirmed_plan: Plan,
+    pub memo: Memo,
+    pub task: Task,
+    #[serde(default)]
+    #[serde(rename = "begun")]
+    pub started_steps: Vec<StartedStep>,
+}
+
+/// The client that holds the lock on an operation and carries it out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LockHolder {
+    /// `user@host`, shown to the user.
+    #[serde(rename = "who")]
+    pub user_at_host: String,
+    /// Identifies one run of the program.
+    #[serde(rename = "session")]
+    pub session_id: String,
+}
+
+impl Operation {
+    /// The pod that the operation targets, if the command names a single pod.
+    #[must_use]
+    pub fn target_ordinal(&self) -> Option<Ordinal> {
+        let chosen = self
+            .memo
+            .recovery
+            .choice
+            .as_ref()
+            .map(|choice| choice.ordinal);
+        self.task.target_ordinal().or(chosen)
+    }
+
+    fn as_upgrade(&self) -> Option<&Upgrade> {
+        if let Task::Upgrade(upgrade) = &self.task {
+            Some(upgrade)
+        } else {
+            None
+        }
+    }
+
+    /// Whether no step has begun that could be reverted or would have to be completed.
+    #[must_use]
+    pub fn has_changed_nothing(&self) -> bool {
+        !self
+            .started_steps
+            .iter()
+            .any(|step| step.action.properties().counts_as_change)
+    }
+
+    /// Compares two checks that both lead to the same step, to see whether the step may run.
+    ///
+    /// # Errors
+    /// What is not confirmed yet, worded to follow "waiting: ".
+    pub fn verify_two_checks(&self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
+        self.task.verify_two_checks(first, second, self.is_aborting)
+    }
+
+    /// The step that reverts, after a timeout, a change on which the controller has not acted.
+    #[must_use]
+    pub fn revert_after_timeout(&self, snapshot: &Snapshot) -> Option<Step> {
+        self.task
+            .revert_after_timeout(snapshot, &self.memo, &self.started_steps)
+    }
+
+    /// Whether the operation is a switchover or a failover, or is in the middle of one.
+    #[must_use]
+    pub fn moves_primary(&self) -> bool {
+        matches!(self.task, Task::Switchover(_)) || self.task.primary_move().is_some()
+    }
+
+    /// Whether clients cannot write during a part of the operation.
+    #[must_use]
+    pub fn interrupts_writes(&self) -> bool {
+        self.task.interrupts_writes()
+    }
+
+    /// The steps that let clients write again if the command ends early.
+    #[must_use]
+    pub fn steps_to_restore_writes(&self, snapshot: &Snapshot) -> Vec<Step> {
+        self.task
+            .steps_to_restore_writes(snapshot, &self.started_steps)
+    }
+
+    /// Records facts that only this snapshot shows. Returns whether anything new was recorded.
+    pub fn record_observations(&mut self, snapshot: &Snapshot) -> bool {
+        let previous_task = self.task.clone();
+        self.task.record_observations(snapshot);
+        let has_new_termination = self.task.measures_pod_termination()
+            && termination::record_terminations(&mut self.memo.pod_terminations, snapshot);
+        has_new_termination || self.task != previous_task
+    }
+
+    /// The remarks that are printed when the operation ends.
+    #[must_use]
+    pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
+        let task_remarks = self.task.final_remarks(snapshot);
+        termination::termination_remark(&self.memo)
+            .into_iter()
+            .chain(task_remarks)
+            .collect()
+    }
+
+    /// The warning to print if the command ends while no client can write.
+    #[must_use]
+    pub fn blocked_writes_warning(&self, snapshot: &Snapshot) -> Option<String> {
+        self.task
+            .blocked_writes_warning(snapshot, &self.started_steps)
+    }
+
+    /// The description of a step, for messages. Falls back to the id if the step is not in the
+    /// confirmed plan.
+    #[must_use]
+    pub fn describe_step<'a>(&'a self, id: &'a str) -> &'a str {
+        self.confirmed_plan
+            .steps
+            .iter()
+            .find(|step| step.id == id)
+            .map_or(id, |step| &step.description)
+    }
+
+    /// Whether the operation can still be aborted.
+    #[must_use]
+    pub fn can_abort(&self) -> bool {
+        self.goal.is_preemptible() || !self.started_steps.iter().any(|step| step.is_irreversible)
+    }
+
+    /// Records that `step` begins now, and that all earlier steps are done.
+    pub fn begin_step(&mut self, step: &Step, at: Timestamp) {
+        self.mark_other_steps_done(&step.id);
+        if self
+            .started_steps
+            .last()
+            .is_none_or(|last| last.id != step.id)
+        {
+            // An abort must not restore the state that an emergency step has ended, either.
+            let is_reversal = self.is_aborting || step.is_emergency || step.is_reversal;
+            self.started_steps.push(StartedStep {
+                is_reversal,
+                ..StartedStep::new(step, at)
+            });
+        }
+
+        if let Some((from, to)) = step.action.range_change() {
+            self.memo.expected_ranges = vec![from, to];
+        }
+        if let Some((from, to)) = step.action.operator_settings_change() {
+            self.memo.expected_operator_settings = vec![from.clone(), to.clone()];
+        }
+
+        self.task.record_step_start(step, at);
+        if let (true, Action::DeletePods { ordinals }) = (step.skips_confirmation, &step.action) {
+            self.memo.restarted_joiners.extend(ordinals);
+        }
+        if step.is_emergency {
+            self.memo.second_cluster_step = Some(step.id.clone());
+        }
+
+        // From now on the server in the bootstrap pod writes, so the state file that was read is
+        // outdated.
+        if let Action::CreateBootstrapPod { ordinal, .. } = &step.action {
+            self.memo.stopped_grastates.remove(ordinal);
+            self.memo.has_bootstrapped = true;
+        }
+    }
+
+    /// Marks every started step as done, except the one with `running_id`.
+    pub fn mark_other_steps_done(&mut self, running_id: &str) {
+        for step in self
+            .started_steps
+            .iter_mut()
+            .filter(|step| step.id != running_id)
+        {
+            step.is_done = true;
+        }
+    }
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub enum Outcome {
+    Done,
+    Aborted,
+    /// The StatefulSet was deleted before the operation was finished.
+    Orphaned,
+    /// It ended before anything was changed.
+    Refused,
+    /// Another operation replaced it.
+    Replaced,
+}
+
+/// A finished operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FinishedOperation {
+    pub goal: Goal,
+    #[serde(rename = "by")]
+    pub ended_by: String,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    #[serde(rename = "ended")]
+    pub ended_at: Timestamp,
+    pub outcome: Outcome,
+    #[serde(rename = "steps")]
+    pub step_count: u32,
+    /// After an upgrade that stopped at a partition: the update strategy of mariadb-operator to
+    /// restore when the rollout is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "strategy")]
+    pub strategy_to_restore: Option<String>,
+    /// The operation was ended by `--give-up`. Its outcome is `aborted`, because older versions
+    /// know that value.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "givenUp")]
+    pub was_given_up: bool,
+    /// After an upgrade that stopped at a partition, without an operator: the StatefulSet
+    /// originally had no `updateStrategy.rollingUpdate`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "noRollingUpdate")]
+    pub omits_rolling_update: bool,
+}
+
+impl Journal {
+    /// Makes `operation` the current one of the StatefulSet with this uid.
+    pub fn begin_operation(&mut self, set_uid: &str, operation: Operation) {
+        let user_at_host = operation
+            .holder
+            .as_ref()
+            .map_or("", |holder| &holder.user_at_host);
+        if self.set_uid == set_uid {
+            self.end_operation(Outcome::Replaced, user_at_host, operation.started_at);
+        } else {
+            // The unfinished operation belongs to a deleted StatefulSet with the same name.
+            self.end_operation(Outcome::Orphaned, user_at_host, operation.started_at);
+            (self.set_uid, self.stop_record, self.last_promoted) = (set_uid.to_owned(), None, None);
+        }
+
+        self.current = Some(operation);
+    }
+
+    /// Passes the settings that an earlier upgrade has not restored yet on to a new operation.
+    pub fn inherit_settings_to_restore(&self, memo: &mut Memo, task: &mut Task) {
+        let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
+        memo.original_spec_form.omits_rolling_update |=
+            last_upgrade.is_some_and(|past| past.omits_rolling_update)
+                || self.current.as_ref().is_some_and(|operation| {
+                    operation.memo.original_spec_form.omits_rolling_update
+                });
+
+        let finished_upgrade_strategy =
+            last_upgrade.and_then(|past| past.strategy_to_restore.clone());
+        // An unfinished upgrade that this operation replaces has not restored the strategy either.
+        let replaced_upgrade_strategy = self
+            .current
+            .as_ref()
+            .and_then(|operation| operation.as_upgrade()?.original_strategy.clone());
+
+        if let (Task::Upgrade(upgrade), Some(strategy)) = (
+            task,
+            replaced_upgrade_strategy.or(finished_upgrade_strategy),
+        ) {
+            if upgrade.to.partition == 0 {
+                upgrade.to.operator_strategy = Some(strategy.clone());
+            }
+            upgrade.original_strategy = Some(strategy);
+        }
+    }
+
+    /// Whether only preemptible operations have run since the journal was in the state `earlier`.
+    #[must_use]
+    pub fn has_only_preemptible_since(&self, earlier: &Self) -> bool {
+        self.current
+            .as_ref()
+            .is_none_or(|operation| operation.goal.is_preemptible())
+            && self.history == earlier.history
+    }
+
+    /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is
+    /// still held there.
+    #[must_use]
+    pub fn is_upgrade_paused_at_partition(&self, set: &StatefulSet) -> bool {
+        let has_partition = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if partition > 0);
+        let last_upgrade = self
+            .history
+            .first()
+            .filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
+        has_partition
+            && set.current_revision != set.update_revision
+            && last_upgrade.is_some()
+            && self.current.is_none()
+    }
+
+    /// Ends the current operation without completing or reverting it (`--give-up`).
+    pub fn give_up(&mut self, ended_by: &str, at: Timestamp) {
+        self.current
+            .take_if(|operation| operation.goal.is_preemptible());
+        if self.current.is_some() {
+            self.stop_record = self.valid_stop_record().cloned();
+            self.end_operation(Outcome::Aborted, ended_by, at);
+            self.history[0].was_given_up = true;
+        }
+    }
+
+    /// The record of the stop, unless a server has written to the data since.
+    #[must_use]
+    pub fn valid_stop_record(&self) -> Option<&ClusterStopRecord> {
+        let is_outdated = self
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.memo.has_bootstrapped);
+        self.stop_record.as_ref().filter(|_| !is_outdated)
+    }
+
+    /// Ends the current operation and adds it to the history. A preemptible operation is not added:
+    /// a scheduled `pvc prune` would displace the record of an upgrade that is paused at a
+    /// partition, and versions that do not know its goal could not read the journal any more.
+    pub fn end_operation(&mut self, outcome: Outcome, ended_by: &str, at: Timestamp) {
+        let Some(operation) = self
+            .current
+            .take()
+            .filter(|operation| !operation.goal.is_preemptible())
+        else {
+            return;
+        };
+
+        let step_count = u32::try_from(operation.started_steps.len()).unwrap_or(u32::MAX);
+        let paused_upgrade = operation
+            .as_upgrade()
+            .filter(|upgrade| upgrade.to.partition > 0);
+        let omits_rolling_update =
+            paused_upgrade.is_some() && operation.memo.original_spec_form.omits_rolling_update;
+        let strategy_to_restore =
+            paused_upgrade.and_then(|upgrade| upgrade.original_strategy.clone());
+        let goal = operation.goal;
+        let ended_by = ended_by.to_owned();
+        let started_at = operation.started_at;
+        let past = FinishedOperation {
+            goal,
+            ended_by,
+            started_at,
+            ended_at: at,
+            outcome,
+            step_count,
+            strategy_to_restore,
+            was_given_up: false,
+            omits_rolling_update,
+        };
+
+        self.history.insert(0, past);
+        self.history.truncate(HISTORY_LIMIT);
+    }
+}
+
+impl Journal {
+    /// Records the results of a step that `user_at_host` has carried out.
+    pub fn record_result(
+        &mut self,
+        user_at_host: &str,
+        step: &Step,
+        results: &ActionResults,
+        snapshot: &Snapshot,
+    ) {
+        let Some(operation) = &mut self.current else {
+            return;
+        };
+
+        operation.record_result(&step.action, results, snapshot);
+        match &step.action {
+            Action::RecordStop { stop_record } => {
+                let grastates = operation.memo.stopped_grastates.clone();
+                self.stop_record = Some(ClusterStopRecord {
+                    stopped_by: user_at_host.to_owned(),
+                    grastates,
+                    ..(**stop_record).clone()
+                });
+            }
+            Action::RemoveStopRecord => self.stop_record = None,
+            _ => {}
+        }
+    }
+}
+
+impl Operation {
+    /// Discards the election and what it was based on. A start continues as a recovery.
+    pub fn discard_election(&mut self, now: Timestamp) {
+        self.memo.stopped_grastates.clear();
+        (self.memo.bootstrap_node, self.memo.recovery) =
+            (None, self.memo.recovery.without_results(now));
+        self.goal = if self.memo.recovery.choice.is_some() {
+            Goal::Bootstrap
+        } else {
+            Goal::Recover
+        };
+        if matches!(self.task, Task::Start(_)) {
+            self.task = Task::Recover(RecoverProcedure);
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, snapshot: &Snapshot) {
+        self.task.record_result(action, results, self.is_aborting);
+
+        let memo = &mut self.memo;
+        memo.stopped_grastates
+            .extend(results.stopped_grastates.clone());
+        memo.recovery
+            .data_directories
+            .extend(results.data_directories.clone());
+        memo.recovery.unreadable_directories.extend(
+            results
+                .unreadable_directories
+                .iter()
+                .map(|(ordinal, (_, why))| (*ordinal, why.clone())),
+        );
+        memo.recovery
+            .recovered_positions
+            .extend(results.recovered_positions.clone());
+        memo.recovery
+            .outside_members
+            .volumes
+            .extend(results.outside_volumes.clone());
+        if !results.data_directories.is_empty() {
+            memo.recovery.generation_when_read = Some(snapshot.objects.stateful_set.generation);
+        }
+
+        match action {
+            // From now on, the previous value would mean a change by another client, too.
+            Action::SetOrdinalRange { to, .. } => memo.expected_ranges = vec![*to],
+            Action::SetOperatorSettings { to, .. } => {
+                memo.expected_operator_settings = vec![to.clone()];
+            }
+            Action::RecordStop { .. } | Action::RemoveStopRecord => {
+                memo.is_stop_record_current = true;
+            }
+            Action::ElectBootstrapNode { bootstrap_node } => {
+                memo.bootstrap_node = Some(*bootstrap_node);
+            }
+            Action::PauseForDataCheck { .. } => memo.recovery.has_paused_for_data_check = true,
+            Action::DiscardElection { .. } => {
+                (memo.has_bootstrapped, memo.has_discarded_election) = (false, true);
+                self.discard_election(snapshot.taken_at);
+            }
+            Action::WriteGrastate {
+                ordinal, change, ..
+            } => {
+                if self.is_aborting {
+                    memo.recovery.restored_grastates.insert(*ordinal);
+                }
+                if let (Some(disk), Some(after)) = (
+                    memo.recovery.data_directories.get_mut(ordinal),
+                    &change.after,
+                ) {
+                    disk.grastate = StateFile::Parsed(after.clone());
+                }
+            }
+            Action::WriteGvwstate { .. } => memo.has_written_gvwstate = true,
+            Action::TrialStart { ordinal, .. }
+                if memo.recovery.belongs_to_recovery()
+                    && memo.trial_result == Some(TrialResult::OptionRead)
+                    && ordinal.0 != memo.original_range.start =>
+            {
+                memo.recovery
+                    .elected_trial_result
+                    .clone_from(&results.trial_result);
+            }
+            // No server has run in the bootstrap pod, so the election still holds.
+            Action::BorrowHostName { host, .. } => {
+                (memo.recovery.borrowed_host, memo.has_bootstrapped) = (Some(*host), false);
+            }
+            Action::TrialStart { .. } => memo.trial_result.clone_from(&results.trial_result),
+            Action::InvalidatePosition { ordinal, .. } => {
+                drop(memo.recovery.unreadable_directories.remove(ordinal));
+            }
+            _ => {}
+        }
+    }
+}

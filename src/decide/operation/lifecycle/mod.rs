@@ -1,0 +1,12 @@
+//! The life of any operation: its start, its journal, the pace of its steps, resume and abort.
+
+pub mod abort;
+pub mod closing;
+pub mod give_up;
+pub mod intent;
+pub mod journal;
+pub mod pacing;
+pub mod preview;
+pub mod resumption;
+pub mod task;
+pub mod wait_times;

@@ -1,0 +1,233 @@
+//! What a new operation would do, before the user is asked and anything is changed.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::decide::rules::operations as rules;
+use crate::model::disruption::DisruptionBudget;
+use crate::model::fact::{Fact, Why};
+use crate::model::names::{Ordinal, Target};
+use crate::model::other_controllers::{Autoscaler, OtherControllers};
+use crate::model::snapshot::Snapshot;
+
+use super::journal::{Journal, LockHolder, Operation};
+use super::task::Task;
+use crate::decide::operation::decide_operation;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::{Goal, GoalEffect};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, Refusal};
+
+/// What a new operation would do, before the user is asked and anything is changed.
+pub enum OperationPreview {
+    /// There is nothing to do, and why.
+    NothingToDo(String),
+    /// The goal of the operation is already reached.
+    AlreadyReached {
+        task: Task,
+        /// The goal of the unfinished operation is reached too: an earlier run was interrupted
+        /// after its last step.
+        ends_current_operation: bool,
+    },
+    /// The cluster is expected to recover by itself within `limit`.
+    Wait {
+        why: String,
+        limit: Duration,
+        /// Whether an operation begins after the limit.
+        begins_after_limit: bool,
+    },
+    Refused(Refusal),
+    Ready(Box<PreparedOperation>),
+}
+
+/// An operation whose plan is ready for the user to confirm.
+pub struct PreparedOperation {
+    pub goal: Goal,
+    pub snapshot: Snapshot,
+    pub memo: Memo,
+    pub task: Task,
+    pub plan: Plan,
+}
+
+impl OperationPreview {
+    /// Makes the first decision of a new operation.
+    ///
+    /// # Errors
+    /// A required fact is not known.
+    pub fn new(
+        goal: Goal,
+        begin_decision: BeginDecision<Task>,
+        snapshot: Snapshot,
+        journal: &Journal,
+        custody: &OtherControllers,
+    ) -> Result<Self, Why> {
+        let (mut memo, mut task) = match begin_decision {
+            BeginDecision::NothingToDo(why) => return Ok(Self::NothingToDo(why)),
+            BeginDecision::Refuse(refusal) => return Ok(Self::Refused(refusal)),
+            BeginDecision::Wait {
+                why,
+                limit,
+                after_limit,
+            } => {
+                return Ok(Self::Wait {
+                    why,
+                    limit,
+                    begins_after_limit: after_limit.is_some(),
+                });
+            }
+            BeginDecision::Begin(memo, task) => (*memo, task),
+        };
+
+        journal.inherit_settings_to_restore(&mut memo, &mut task);
+        Ok(match decide_operation(goal, &task, &snapshot, &memo)? {
+            Decision::Done => {
+                let ends_current_operation = journal
+                    .current
+                    .clone()
+                    .filter(|unfinished| {
+                        unfinished.goal.is_preemptible() && unfinished.goal == goal
+                    })
+                    .is_some_and(|mut unfinished| {
+                        unfinished.record_observations(&snapshot);
+                        unfinished.decide_next(&snapshot) == Ok(Decision::Done)
+                    });
+                Self::AlreadyReached {
+                    task,
+                    ends_current_operation,
+                }
+            }
+            Decision::Refuse(refusal) => Self::Refused(refusal),
+            Decision::Wait { why, .. } => {
+                Self::Refused(cluster_changing_refusal(&snapshot.target, &why))
+            }
+            Decision::Proceed(mut plan) => {
+                if goal.effect() != GoalEffect::ChangesPvcs {
+                    plan.notes.extend(controller_notes(custody));
+                }
+                Self::Ready(Box::new(PreparedOperation {
+                    goal,
+                    snapshot,
+                    memo,
+                    task,
+                    plan,
+                }))
+            }
+        })
+    }
+}
+
+impl PreparedOperation {
+    /// The creation of the bootstrap pod that will be required after this plan. The API server must
+    /// accept that too (safety C3).
+    #[must_use]
+    pub fn later_bootstrap_action(&self) -> Option<Action> {
+        // Before an election, any ordinal can be used for this check.
+        let ordinal = self
+            .memo
+            .bootstrap_node
+            .map_or(Ordinal(self.memo.original_range.start), |node| node.ordinal);
+        let is_required = (self.goal == Goal::Stop || self.goal.elects_bootstrap_node())
+            && self.memo.original_range.replicas > 1;
+
+        is_required.then_some(Action::CreateBootstrapPod {
+            ordinal,
+            holds_traffic: self.memo.recovery.holds_traffic,
+            borrowed_host: None,
+        })
+    }
+
+    /// The operation as it is first written to the journal.
+    #[must_use]
+    pub fn into_operation(self, holder: LockHolder, now: Timestamp) -> Operation {
+        let Self {
+            goal,
+            memo,
+            task,
+            plan: confirmed_plan,
+            ..
+        } = self;
+        let holder = Some(holder);
+        let started_steps = Vec::new();
+        Operation {
+            goal,
+            is_aborting: false,
+            holder,
+            heartbeat: 0,
+            is_stop_requested: false,
+            started_at: now,
+            renewed_at: now,
+            confirmed_plan,
+            memo,
+            task,
+            started_steps,
+        }
+    }
+}
+
+fn cluster_changing_refusal(target: &Target, why: &str) -> Refusal {
+    let summary = format!("{} is changing now", target.name);
+    Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary)
+        .with_evidence([why.to_owned()])
+        .suggest_plugin(&format!("status {}", target.name))
+}
+
+fn controller_notes(custody: &OtherControllers) -> Vec<String> {
+    let helm = custody.helm_release.as_ref().map(|release| {
+        format!(
+            "It belongs to the Helm release {release}: a `helm upgrade` before the cluster runs again would set replicas back."
+        )
+    });
+
+    let unknown_autoscaler_note = |kind: &str, found: &Fact<Vec<Autoscaler>>| {
+        found
+            .known()
+            .err()
+            .map(|why| format!("It is unknown whether a {kind} targets it: {why}."))
+    };
+    let horizontal =
+        unknown_autoscaler_note("HorizontalPodAutoscaler", &custody.horizontal_autoscalers);
+    let vertical = unknown_autoscaler_note("VerticalPodAutoscaler", &custody.vertical_autoscalers);
+
+    helm.into_iter().chain(horizontal).chain(vertical).collect()
+}
+
+/// The warning if another client could evict a second pod at the same time (safety D6).
+#[must_use]
+pub fn concurrent_eviction_note(
+    budgets: &Fact<Vec<DisruptionBudget>>,
+    snapshot: &Snapshot,
+) -> Option<String> {
+    let name = &snapshot.target.name;
+    let first_pod =
+        Ordinal(snapshot.objects.stateful_set.start_ordinal).pod_name(&snapshot.target.name);
+    let budgets = match budgets {
+        Fact::Known(budgets) => budgets,
+        Fact::Unknown(why) => {
+            return Some(format!(
+                "It is unknown whether a PodDisruptionBudget prevents the eviction of a second pod: {why}."
+            ));
+        }
+    };
+
+    let matching_budgets: Vec<&DisruptionBudget> = budgets
+        .iter()
+        .filter(|budget| {
+            budget.namespace == snapshot.target.namespace && budget.pods.contains(&first_pod)
+        })
+        .collect();
+    let allowed_evictions = matching_budgets
+        .iter()
+        .map(|budget| budget.disruptions_allowed)
+        .min();
+    match allowed_evictions {
+        None => Some(format!(
+            "{name} has no PodDisruptionBudget: a drain may evict another pod at the same time."
+        )),
+        Some(0 | 1) => None,
+        Some(several) => Some(format!(
+            "The PodDisruptionBudget of {name} allows {several} evictions at once: a drain may evict another pod at the same time."
+        )),
+    }
+}

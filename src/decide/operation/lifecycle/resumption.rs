@@ -1,0 +1,175 @@
+//! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
+
+use crate::decide::helper::TrialResult;
+use crate::decide::rules::operations as rules;
+use crate::model::fact::Why;
+use crate::model::names::Target;
+use crate::model::snapshot::Snapshot;
+
+use super::journal::{LockHolder, Operation};
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::RecoveryProgress;
+use crate::decide::operation::plan::{Decision, Plan, Refusal};
+use crate::decide::operation::rolling::termination::acknowledge_killed_pods;
+
+impl Operation {
+    /// Prepares the operation for `resume` or `abort`, and returns the remaining steps.
+    ///
+    /// # Errors
+    /// A required fact is not known.
+    pub fn prepare_resume(
+        &mut self,
+        snapshot: &Snapshot,
+        should_abort: bool,
+    ) -> Result<Result<Plan, Refusal>, Why> {
+        self.is_aborting |= should_abort;
+        self.is_stop_requested = false;
+
+        // The user has corrected what stopped the operation.
+        (
+            self.memo.second_cluster_step,
+            self.memo.has_discarded_election,
+        ) = (None, false);
+        self.memo
+            .trial_result
+            .take_if(|trial| *trial != TrialResult::OptionRead);
+        self.memo
+            .recovery
+            .elected_trial_result
+            .take_if(|trial| *trial != TrialResult::OptionRead);
+
+        self.record_observations(snapshot);
+        acknowledge_killed_pods(&mut self.memo);
+        if !self.is_aborting {
+            self.discard_outdated_results(snapshot);
+            self.adopt_external_changes(snapshot);
+        }
+
+        Ok(match self.decide_next(snapshot)? {
+            // The loop runs once more, so that the refusal ends the operation.
+            Decision::Refuse(_) if self.closing_steps(snapshot).is_some() => Ok(Plan {
+                steps: self.closing_steps(snapshot).unwrap_or_default(),
+                ..Plan::default()
+            }),
+            Decision::Refuse(refusal) => Err(match self.blocked_writes_warning(snapshot) {
+                Some(warning) => refusal
+                    .with_evidence([warning])
+                    .suggest_plugin(&format!("operation abort {}", snapshot.target.name)),
+                None => refusal,
+            }),
+            Decision::Proceed(plan) => Ok(plan),
+            Decision::Done => Ok(Plan::default()),
+            Decision::Wait { .. } => {
+                let mut plan = self.confirmed_plan.clone();
+                plan.steps.retain(|step| {
+                    !self.is_aborting
+                        && !self
+                            .started_steps
+                            .iter()
+                            .any(|started| started.id == step.id && started.is_done)
+                });
+                Ok(plan)
+            }
+        })
+    }
+
+    /// Discards earlier results that may be outdated: servers may have started and ended since,
+    /// even if the StatefulSet has the same values as before. Reads that failed are tried again.
+    fn discard_outdated_results(&mut self, snapshot: &Snapshot) {
+        let are_volume_results_outdated = self
+            .task
+            .adopt_external_changes(snapshot, &self.started_steps);
+        let memo = &mut self.memo;
+        let set = &snapshot.objects.stateful_set;
+        memo.recovery.outside_members.volumes.clear();
+
+        let has_generation_changed = memo
+            .recovery
+            .generation_when_read
+            .is_some_and(|generation| generation != set.generation);
+        if memo.recovery.belongs_to_recovery()
+            && !memo.has_bootstrapped
+            && (has_generation_changed
+                || !memo
+                    .expected_ranges
+                    .contains(&OrdinalRange::from_stateful_set(set)))
+        {
+            self.discard_election(snapshot.taken_at);
+        } else if self.goal == Goal::Scale
+            && (has_generation_changed || are_volume_results_outdated)
+        {
+            memo.recovery = RecoveryProgress::default();
+        } else if memo.bootstrap_node.is_none() {
+            memo.recovery.unreadable_directories.clear();
+            memo.recovery
+                .recovered_positions
+                .retain(|_, recovered| recovered.position.known().is_ok());
+        }
+    }
+
+    /// Adopts the values that other clients have set. The user then sees and confirms the new plan.
+    fn adopt_external_changes(&mut self, snapshot: &Snapshot) {
+        let memo = &mut self.memo;
+        let set = &snapshot.objects.stateful_set;
+        if let Some(current_settings) = manager::operator_settings(snapshot)
+            .filter(|current_settings| !memo.expected_operator_settings.contains(current_settings))
+        {
+            memo.expected_operator_settings = vec![current_settings];
+        }
+
+        if !memo
+            .expected_ranges
+            .contains(&OrdinalRange::from_stateful_set(set))
+            || memo.update_revision != set.update_revision
+        {
+            memo.update_revision.clone_from(&set.update_revision);
+            memo.expected_ranges = vec![OrdinalRange::from_stateful_set(set)];
+            // Files that were read before may have changed.
+            memo.stopped_grastates.clear();
+            memo.is_stop_record_current = false;
+            if self.goal == Goal::Scale {
+                memo.recovery = RecoveryProgress::default();
+            }
+        }
+    }
+}
+
+/// The refusal to begin another operation while this one is unfinished.
+#[must_use]
+pub fn unfinished_operation_refusal(target: &Target, operation: &Operation) -> Refusal {
+    let name = &target.name;
+    let holder_text = operation.holder.as_ref().map_or_else(
+        || "not running now".to_owned(),
+        |holder| format!("by {}", holder.user_at_host),
+    );
+    let summary = format!(
+        "a {} of {name}, begun {:.0}, is unfinished ({holder_text})",
+        operation.goal.command_name(),
+        operation.started_at
+    );
+
+    let refusal =
+        Refusal::new(&rules::UNFINISHED, summary).suggest_plugin(&format!("operation show {name}"));
+    let refusal = refusal.suggest_plugin(&format!("operation resume {name}"));
+    let refusal = if operation.can_abort() {
+        refusal.suggest_plugin(&format!("operation abort {name}"))
+    } else {
+        refusal
+    };
+    refusal.suggest_plugin(&format!("operation abort {name} --give-up"))
+}
+
+/// The refusal while another client is carrying out the operation.
+#[must_use]
+pub fn lock_held_refusal(target: &Target, holder: Option<&LockHolder>) -> Refusal {
+    let name = &target.name;
+    let holder_name = holder.map_or("another client", |holder| holder.user_at_host.as_str());
+    Refusal::new(
+        &rules::RUN_BY_OTHER_CLIENT,
+        format!("the operation on {name} is being carried out by {holder_name}"),
+    )
+    .suggest_plugin(&format!("operation show {name}"))
+    .suggest_plugin(&format!("operation stop {name}"))
+}

@@ -1,0 +1,18 @@
+use super::*;
+
+/// A variant that is missing from `STORED_TASK_NAMES` would be lost when a journal is read.
+#[test]
+fn every_task_is_found_in_a_journal() {
+    let message = serde_json::from_value::<Task>(json!("?"))
+        .unwrap_err()
+        .to_string();
+    let has_data = |name: &&str| serde_json::from_value::<Task>(json!({*name: null})).is_err();
+    let variants: Vec<&str> = message
+        .split('`')
+        .skip(3)
+        .step_by(2)
+        .filter(has_data)
+        .collect();
+
+    assert_eq!(variants, STORED_TASK_NAMES, "{message}");
+}

@@ -1,0 +1,75 @@
+//! The results of actions, which the journal records.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::helper::TrialResult;
+use crate::model::backup::BackupFileInfo;
+use crate::model::disk::Disk;
+use crate::model::fact::{Fact, Why};
+use crate::model::names::Ordinal;
+use crate::model::outside::OutsideVolume;
+use crate::model::recovered::RecoveredPosition;
+use crate::model::version::Version;
+
+use super::stop_record::StoppedGrastate;
+use crate::decide::operation::restore::staged::RestoreStepResult;
+
+/// The results of one action. Each kind of action fills only the fields that apply to it.
+#[derive(Default)]
+pub struct ActionResults {
+    pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
+    pub data_directories: BTreeMap<Ordinal, Disk>,
+    /// The data directories that could not be read: the name of the pod, and the reason.
+    pub unreadable_directories: BTreeMap<Ordinal, (String, Why)>,
+    /// The files of volumes that belong to no member.
+    pub leftover_volumes: BTreeMap<Ordinal, Fact<Disk>>,
+    /// Jobs whose deletion is not confirmed.
+    pub undeleted_jobs: Vec<String>,
+    pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
+    /// The volumes of other StatefulSets, by member.
+    pub outside_volumes: BTreeMap<String, OutsideVolume>,
+    pub image_test: Option<ImageTestResult>,
+    pub trial_result: Option<TrialResult>,
+    /// How long no client could write during a switchover.
+    pub write_downtime: Option<Duration>,
+    /// The dump of the databases as they were before a restore.
+    pub saved_databases: Option<SavedDatabases>,
+    pub restore_step_result: Option<RestoreStepResult>,
+    /// The uids of the PVCs that were created, by name.
+    pub created_pvcs: BTreeMap<String, String>,
+}
+
+impl ActionResults {
+    #[must_use]
+    pub fn from_restore_step(result: RestoreStepResult) -> Self {
+        Self {
+            restore_step_result: Some(result),
+            ..Self::default()
+        }
+    }
+}
+
+/// The result of starting the image once without any volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ImageTestResult {
+    /// The version that the image's server reports.
+    Version(Version),
+    /// The image does not start, or contains no server.
+    Unusable(String),
+    /// There is no Galera library at this path.
+    #[serde(rename = "noProvider")]
+    MissingGaleraLibrary(String),
+}
+
+/// The dump of the databases as they were before a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SavedDatabases {
+    /// The dump. `None`: none of the databases existed.
+    pub dump: Option<BackupFileInfo>,
+    pub databases: Vec<String>,
+}

@@ -1,0 +1,229 @@
+//! The kinds of operations.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::Topology;
+
+/// The goal of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Goal {
+    /// Stop every member in order, and record the last one.
+    Stop,
+    /// Bootstrap the member that stopped last, then let the others join.
+    Start,
+    /// Recover a Galera cluster that has no primary component.
+    Recover,
+    /// Give one member of a running cluster a new copy of the data.
+    Rebuild,
+    /// Recover a Galera cluster from the bootstrap node that the user chooses.
+    Bootstrap,
+    /// Change the number of members, one at a time.
+    Scale,
+    /// Suspend mariadb-operator for the cluster.
+    Suspend,
+    /// Resume mariadb-operator for the cluster.
+    Unsuspend,
+    /// Roll out another image, one pod at a time.
+    Upgrade,
+    /// Replace every pod, or a single one, with a new pod.
+    Restart,
+    /// Promote another primary while the old one responds.
+    Switchover,
+    /// Promote another primary because the old one does not respond.
+    Failover,
+    /// Replace existing databases with those of a backup.
+    #[serde(rename = "restore")]
+    LogicalRestore,
+    /// Replace every data directory with the files of a backup.
+    #[serde(rename = "replace")]
+    PhysicalRestore,
+    /// Delete leftover PVCs whose data the members have.
+    #[serde(rename = "prune")]
+    PrunePvcs,
+    /// Enlarge the data volumes.
+    #[serde(rename = "expand")]
+    ExpandPvcs,
+}
+
+/// What an operation does to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GoalEffect {
+    /// Every member is stopped.
+    StopsCluster,
+    /// The cluster is started while no server runs.
+    BootstrapsCluster,
+    /// Pods are stopped or started while the others run.
+    StopsOrStartsPods,
+    /// The settings that limit what mariadb-operator may do are changed.
+    ChangesOperatorSettings,
+    /// Another server becomes the primary.
+    MovesPrimary,
+    /// Databases are replaced.
+    ReplacesDatabases,
+    /// PVCs are changed, each independently of the others.
+    ChangesPvcs,
+}
+
+impl Goal {
+    /// The subcommand as the user types it.
+    #[must_use]
+    pub const fn command_name(self) -> &'static str {
+        match self {
+            Self::Stop => "stop",
+            Self::Start => "start",
+            Self::Recover => "galera recover",
+            Self::Rebuild => "rebuild",
+            Self::Bootstrap => "galera bootstrap",
+            Self::Scale => "scale",
+            Self::Suspend => "suspend",
+            Self::Unsuspend => "unsuspend",
+            Self::Upgrade => "upgrade",
+            Self::Restart => "restart",
+            Self::Switchover => "switchover",
+            Self::Failover => "failover",
+            Self::LogicalRestore | Self::PhysicalRestore => "restore",
+            Self::PrunePvcs => "pvc prune",
+            Self::ExpandPvcs => "pvc expand",
+        }
+    }
+
+    /// The advice for a user who tries to abort the operation after it has become irreversible.
+    #[must_use]
+    pub const fn advice_instead_of_abort(self) -> &'static str {
+        match self {
+            Self::Stop => "complete it, then start the cluster",
+            Self::Start | Self::Recover | Self::Bootstrap => "complete it, then stop the cluster",
+            Self::Suspend | Self::Unsuspend => "run the opposite command",
+            Self::PhysicalRestore => "complete it, then restore the archive of the old data",
+            Self::Scale => "complete it, then scale back",
+            Self::Rebuild => "complete it, so that the member has complete data again",
+            Self::Upgrade => {
+                "complete it, because a newer server has opened data, or the former state is unknown"
+            }
+            Self::Restart
+            | Self::Switchover
+            | Self::Failover
+            | Self::LogicalRestore
+            | Self::PrunePvcs
+            | Self::ExpandPvcs => "complete it",
+        }
+    }
+
+    #[must_use]
+    pub const fn effect(self) -> GoalEffect {
+        match self {
+            Self::Stop => GoalEffect::StopsCluster,
+            Self::Start | Self::Recover | Self::Bootstrap | Self::PhysicalRestore => {
+                GoalEffect::BootstrapsCluster
+            }
+            Self::Rebuild | Self::Scale | Self::Upgrade | Self::Restart => {
+                GoalEffect::StopsOrStartsPods
+            }
+            Self::Suspend | Self::Unsuspend => GoalEffect::ChangesOperatorSettings,
+            Self::Switchover | Self::Failover => GoalEffect::MovesPrimary,
+            Self::LogicalRestore => GoalEffect::ReplacesDatabases,
+            Self::PrunePvcs | Self::ExpandPvcs => GoalEffect::ChangesPvcs,
+        }
+    }
+
+    /// Whether mariadb-operator is suspended until the end of the operation.
+    #[must_use]
+    pub const fn suspends_operator(self) -> bool {
+        matches!(
+            self.effect(),
+            GoalEffect::StopsCluster
+                | GoalEffect::BootstrapsCluster
+                | GoalEffect::ReplacesDatabases
+        )
+    }
+
+    /// Whether mariadb-operator is resumed when the operation is done. After a stop it stays
+    /// suspended.
+    #[must_use]
+    pub const fn resumes_operator(self) -> bool {
+        matches!(
+            self.effect(),
+            GoalEffect::BootstrapsCluster | GoalEffect::ReplacesDatabases
+        )
+    }
+
+    /// Whether the operation leaves nothing incomplete after any step. It may then end at any time,
+    /// and any other operation may replace it: a slow expansion must not delay a failover.
+    #[must_use]
+    pub const fn is_preemptible(self) -> bool {
+        matches!(self.effect(), GoalEffect::ChangesPvcs)
+    }
+
+    /// Whether the operation bootstraps the cluster.
+    #[must_use]
+    pub const fn bootstraps_cluster(self) -> bool {
+        matches!(self.effect(), GoalEffect::BootstrapsCluster)
+    }
+
+    #[must_use]
+    pub const fn stops_or_starts_pods(self) -> bool {
+        matches!(
+            self.effect(),
+            GoalEffect::StopsCluster
+                | GoalEffect::BootstrapsCluster
+                | GoalEffect::StopsOrStartsPods
+        )
+    }
+
+    /// Whether the data directories are read to find the bootstrap node.
+    #[must_use]
+    pub const fn elects_bootstrap_node(self) -> bool {
+        matches!(self, Self::Recover | Self::Bootstrap)
+    }
+
+    /// Whether the steps are known only after the volumes were read, and are confirmed then.
+    #[must_use]
+    pub const fn plans_after_reading_volumes(self) -> bool {
+        self.elects_bootstrap_node() || matches!(self, Self::PrunePvcs)
+    }
+
+    /// Whether the first step needs two checks several seconds apart, because it relies on what
+    /// servers report about each other. For 6.3 s after a network partition begins, both sides
+    /// report Primary (safety G1).
+    #[must_use]
+    pub fn needs_spaced_checks(self, snapshot: &Snapshot) -> bool {
+        match self.effect() {
+            GoalEffect::StopsCluster | GoalEffect::StopsOrStartsPods => true,
+            GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
+                !self.is_proven_by_positions(snapshot)
+            }
+            GoalEffect::ChangesOperatorSettings => self == Self::Unsuspend,
+            GoalEffect::BootstrapsCluster | GoalEffect::ChangesPvcs => false,
+        }
+    }
+
+    /// Whether clients cannot write until the operation is done. Each step then follows a single
+    /// check: that check decides again whether the primary responds, and a hanging server costs the
+    /// pod timeout in every check.
+    #[must_use]
+    pub fn is_urgent(self) -> bool {
+        self == Self::Failover
+    }
+
+    /// Whether two consecutive checks are enough for every step and for the end, because
+    /// replication positions prove what each server has.
+    #[must_use]
+    pub fn is_proven_by_positions(self, snapshot: &Snapshot) -> bool {
+        let by_positions = matches!(
+            self.effect(),
+            GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases
+        );
+        self.is_urgent() || by_positions && Topology::from_snapshot(snapshot) != Topology::Galera
+    }
+
+    /// Whether the operation applies only to Galera clusters.
+    #[must_use]
+    pub const fn is_galera_only(self) -> bool {
+        matches!(
+            self.effect(),
+            GoalEffect::StopsCluster | GoalEffect::BootstrapsCluster
+        ) || matches!(self, Self::Rebuild)
+    }
+}

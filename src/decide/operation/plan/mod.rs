@@ -1,0 +1,405 @@
+//! Decisions, plans, steps and refusals: what every procedure returns.
+
+pub mod action;
+pub mod action_results;
+pub mod begin_decision;
+pub mod goal;
+pub mod memo;
+pub mod procedure;
+pub mod refusal_commands;
+pub mod stop_record;
+pub mod undo;
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+
+use super::restore::physical::files::PhysicalRestoreAction;
+use super::restore::staged::RestoreStep;
+use action::{Action, OrdinalRange};
+
+/// What an operation should do next, given the current state of the cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Decision {
+    /// The cluster shows that the goal is reached.
+    Done,
+    /// The cluster is still changing. `why` is for the user, and may differ between checks; `limit`
+    /// counts from the last step.
+    Wait {
+        why: String,
+        limit: Duration,
+    },
+    Proceed(Plan),
+    Refuse(Refusal),
+}
+
+impl Decision {
+    /// Appends `steps` to the plan. `Done` becomes a plan of these steps; a wait or a refusal is
+    /// returned unchanged.
+    #[must_use]
+    pub fn with_steps_appended(self, steps: impl IntoIterator<Item = Step>) -> Self {
+        let mut plan = match self {
+            Self::Proceed(plan) => plan,
+            Self::Done => Plan::default(),
+            Self::Wait { .. } | Self::Refuse(_) => return self,
+        };
+
+        plan.steps.extend(steps);
+        if plan.steps.is_empty() {
+            Self::Done
+        } else {
+            Self::Proceed(plan)
+        }
+    }
+}
+
+/// All remaining steps, as far as they can be foreseen.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Plan {
+    pub steps: Vec<Step>,
+    /// The data that could be lost. Empty if there is none.
+    #[serde(default)]
+    pub losses: Vec<LossToken>,
+    /// What else the user should know before the confirmation.
+    #[serde(default)]
+    pub notes: Vec<String>,
+    /// The state of the servers before the first step. Shown only at the confirmation, and not
+    /// stored.
+    #[serde(skip)]
+    pub scorecards: Vec<ServerScorecard>,
+}
+
+/// The checks that speak for and against a server when the primary changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerScorecard {
+    pub pod: String,
+    pub role: &'static str,
+    /// What was checked, and the result.
+    pub checks: Vec<(&'static str, String)>,
+}
+
+impl Plan {
+    /// Whether the plan loses transactions or replaces databases.
+    #[must_use]
+    pub fn discards_data(&self) -> bool {
+        !self.losses.is_empty()
+            || self.steps.iter().any(|step| {
+                matches!(
+                    step.action,
+                    Action::LoadDump { .. }
+                        | Action::StagedRestoreStep {
+                            step: RestoreStep::SaveReplaced,
+                            ..
+                        }
+                        | Action::PhysicalRestoreStep {
+                            action: PhysicalRestoreAction::ReplaceData { .. },
+                            ..
+                        }
+                )
+            })
+    }
+
+    /// Whether the `confirmed` plan covers this one: the steps that need confirmation are the same
+    /// and in the same order, perhaps fewer, and there is no new loss.
+    #[must_use]
+    pub fn is_covered_by(&self, confirmed: &Self) -> bool {
+        let starts_without_confirmation = self
+            .steps
+            .first()
+            .is_some_and(|step| step.is_emergency || step.skips_confirmation);
+        if starts_without_confirmation {
+            return true;
+        }
+
+        let mut confirmed_steps = confirmed.steps.iter();
+        let are_steps_confirmed = self
+            .steps
+            .iter()
+            .filter(|step| !step.skips_confirmation)
+            .all(|step| confirmed_steps.any(|confirmed_step| confirmed_step.id == step.id));
+        let are_losses_confirmed = self
+            .losses
+            .iter()
+            .all(|loss| confirmed.losses.contains(loss));
+
+        are_steps_confirmed && are_losses_confirmed
+    }
+}
+
+/// The name of a step. The same kind of step on the same target has the same id in every plan.
+pub type StepId = String;
+
+/// One change, small enough that it is either done or not.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Step {
+    pub id: StepId,
+    /// What the step does and what it waits for, as shown to the user.
+    #[serde(rename = "say")]
+    pub description: String,
+    #[serde(rename = "act")]
+    pub action: Action,
+    /// The action that reverts this step, provided that the field still has the value that was
+    /// written.
+    #[serde(rename = "undo")]
+    pub undo_action: Option<Action>,
+    /// After this step the operation can only be completed, not aborted (safety E3).
+    #[serde(default)]
+    #[serde(rename = "noReturn")]
+    pub is_irreversible: bool,
+    /// The step needs no confirmation of its own, because it corrects a failure or finishes what
+    /// was confirmed.
+    #[serde(default)]
+    #[serde(rename = "unasked")]
+    pub skips_confirmation: bool,
+    /// The step stops a second cluster that has just been bootstrapped. It runs at once, without
+    /// confirmation (safety A7).
+    #[serde(default)]
+    #[serde(rename = "emergency")]
+    pub is_emergency: bool,
+    /// The step reverts an earlier step after a timeout, so an abort must not revert it in turn.
+    #[serde(skip)]
+    pub is_reversal: bool,
+}
+
+impl Step {
+    pub fn new(id: impl Into<String>, description: impl Into<String>, action: Action) -> Self {
+        Self {
+            id: id.into(),
+            description: description.into(),
+            action,
+            undo_action: None,
+            is_irreversible: false,
+            skips_confirmation: false,
+            is_emergency: false,
+            is_reversal: false,
+        }
+    }
+
+    /// A step that changes the ordinal range, with the opposite change as its undo action.
+    pub fn change_range(
+        id: impl Into<String>,
+        description: impl Into<String>,
+        from: OrdinalRange,
+        to: OrdinalRange,
+    ) -> Self {
+        let undo_action = Some(Action::SetOrdinalRange { from: to, to: from });
+        Self {
+            undo_action,
+            ..Self::new(id, description, Action::SetOrdinalRange { from, to })
+        }
+    }
+
+    /// The step that sets `whenScaled` to `Retain`, which is required before pods are stopped
+    /// (safety B2).
+    #[must_use]
+    pub fn retain_pvcs() -> Self {
+        let description =
+            "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
+        Self {
+            undo_action: Some(Action::SetWhenScaled { deletes_pvcs: true }),
+            ..Self::new(
+                "keep the volumes",
+                description,
+                Action::SetWhenScaled {
+                    deletes_pvcs: false,
+                },
+            )
+        }
+    }
+
+    #[must_use]
+    pub fn restore_when_scaled() -> Self {
+        Self::new(
+            "restore whenScaled",
+            "set whenScaled to Delete again, as it was before",
+            Action::SetWhenScaled { deletes_pvcs: true },
+        )
+    }
+
+    #[must_use]
+    pub fn into_reversal(self) -> Self {
+        Self {
+            is_reversal: true,
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn into_irreversible(self) -> Self {
+        Self {
+            is_irreversible: true,
+            undo_action: None,
+            ..self
+        }
+    }
+}
+
+/// The journal's record of a step that has begun, whether or not it succeeded.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StartedStep {
+    pub id: StepId,
+    #[serde(rename = "act")]
+    pub action: Action,
+    #[serde(rename = "undo")]
+    pub undo_action: Option<Action>,
+    #[serde(default)]
+    #[serde(rename = "noReturn")]
+    pub is_irreversible: bool,
+    #[serde(rename = "at")]
+    pub started_at: Timestamp,
+    /// The step is known to have finished.
+    #[serde(default)]
+    #[serde(rename = "done")]
+    pub is_done: bool,
+    /// The step reverted an earlier step, so an abort has nothing to revert here.
+    #[serde(default)]
+    #[serde(rename = "back")]
+    pub is_reversal: bool,
+}
+
+impl StartedStep {
+    #[must_use]
+    pub fn new(step: &Step, started_at: Timestamp) -> Self {
+        Self {
+            id: step.id.clone(),
+            action: step.action.clone(),
+            undo_action: step.undo_action.clone(),
+            is_irreversible: step.is_irreversible,
+            started_at,
+            is_done: false,
+            is_reversal: false,
+        }
+    }
+}
+
+/// The value of `--accept-data-loss` that identifies one specific loss and matches no other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct LossToken(pub String);
+
+impl LossToken {
+    /// Joins several losses into one value for the command line.
+    #[must_use]
+    pub fn join<'a>(losses: impl IntoIterator<Item = &'a Self>) -> Self {
+        Self(
+            losses
+                .into_iter()
+                .map(|loss| loss.0.as_str())
+                .collect::<Vec<_>>()
+                .join("+"),
+        )
+    }
+
+    /// The individual losses in this value.
+    pub fn parts(&self) -> impl Iterator<Item = &str> {
+        self.0.split('+')
+    }
+
+    /// Whether both values name the same losses, in any order. A value that names more than is lost
+    /// does not match: it was meant for another state.
+    #[must_use]
+    pub fn is_same_loss(&self, loss: &Self) -> bool {
+        let is_subset = |one: &Self, other: &Self| {
+            one.parts()
+                .all(|part| other.parts().any(|other_part| other_part == part))
+        };
+        is_subset(self, loss) && is_subset(loss, self)
+    }
+}
+
+/// Why a command refuses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    pub rule: &'static Rule,
+    /// One sentence about this cluster.
+    pub summary: String,
+    /// The evidence, each line in the form `source: value`.
+    pub evidence: Vec<String>,
+    /// The commands to run instead, or first.
+    pub suggested_commands: Vec<NextCommand>,
+    /// The reason may be gone after a few seconds, so the command waits that long before it
+    /// refuses. For example, a container that has just started does not respond for a moment, and a
+    /// healthy replica may be two seconds behind in one check.
+    pub may_be_transient: bool,
+}
+
+impl Refusal {
+    pub fn from_finding(finding: &Finding) -> Self {
+        let evidence_lines = finding
+            .evidence
+            .iter()
+            .map(|evidence| format!("{}: {}", evidence.source, evidence.value));
+        let evidence_lines = evidence_lines.collect();
+        let rule = finding.rule;
+        let summary = finding.summary.clone();
+        let suggested_commands = finding.next_commands.clone();
+
+        Self {
+            rule,
+            summary,
+            evidence: evidence_lines,
+            suggested_commands,
+            may_be_transient: rule == &PRIMARY_UNCERTAIN,
+        }
+    }
+
+    pub fn new(rule: &'static Rule, summary: impl Into<String>) -> Self {
+        Self {
+            rule,
+            summary: summary.into(),
+            evidence: Vec::new(),
+            suggested_commands: Vec::new(),
+            may_be_transient: false,
+        }
+    }
+
+    /// Summary and evidence in one line.
+    #[must_use]
+    pub fn summary_with_evidence(&self) -> String {
+        if self.evidence.is_empty() {
+            self.summary.clone()
+        } else {
+            format!("{}: {}", self.summary, self.evidence.join("; "))
+        }
+    }
+
+    #[must_use]
+    pub const fn into_transient(mut self) -> Self {
+        self.may_be_transient = true;
+        self
+    }
+
+    #[must_use]
+    pub fn with_evidence(mut self, reasons: impl IntoIterator<Item = String>) -> Self {
+        self.evidence.extend(reasons);
+        self
+    }
+
+    #[must_use]
+    pub fn with_commands(mut self, commands: Vec<NextCommand>) -> Self {
+        self.suggested_commands.extend(commands);
+        self
+    }
+
+    /// Suggests a `kubectl` command. `arguments` are separated by spaces.
+    #[must_use]
+    pub fn suggest_kubectl(mut self, arguments: &str) -> Self {
+        self.suggested_commands
+            .push(NextCommand::kubectl(arguments));
+        self
+    }
+
+    /// Suggests a `kubectl mariadb` command. `arguments` are separated by spaces.
+    #[must_use]
+    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
+        self.suggested_commands.push(NextCommand::plugin(arguments));
+        self
+    }
+}

@@ -1,0 +1,4 @@
+//! Operations that move the primary.
+
+pub mod primary_move;
+pub mod switchover;

@@ -1,0 +1,385 @@
+//! Why another server cannot be promoted in place of the primary, and what the user can do about
+//! it.
+
+use std::collections::BTreeSet;
+
+use crate::decide::finding::NextCommand;
+use crate::model::fact::Fact;
+use crate::model::gtid::Gtid;
+use crate::model::kubernetes::POD_NAME_LABEL;
+use crate::model::names::Ordinal;
+use crate::model::replication_source::{
+    ReplicationSource, resolve_channel_source, upstream_channel,
+};
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+
+use super::{own_errant_transactions, responding_server};
+
+/// Why another server cannot be promoted in place of the primary.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PromotionObstacle {
+    /// No Service selects only the old primary, so clients would not reach the new one.
+    NoService(String),
+    /// This server cannot become the primary; another one may.
+    UnfitCandidate(String),
+    /// The old primary or another replica prevents the promotion.
+    UnfitOtherServer(String),
+    /// The old primary would accept writes after its next restart.
+    StartsWritable(String),
+}
+
+impl PromotionObstacle {
+    #[must_use]
+    pub fn reason(&self) -> &str {
+        match self {
+            Self::NoService(why)
+            | Self::UnfitCandidate(why)
+            | Self::UnfitOtherServer(why)
+            | Self::StartsWritable(why) => why,
+        }
+    }
+}
+
+pub(super) fn no_service_obstacle(pod: &str) -> PromotionObstacle {
+    PromotionObstacle::NoService(format!(
+        "no Service selects {pod} by {POD_NAME_LABEL}, its ordinal or its role: it is unknown how clients reach it"
+    ))
+}
+
+/// The host name by which a replica reaches `source`, given that it reaches another pod of the
+/// StatefulSet as `example_host`.
+#[must_use]
+pub fn source_host_name(
+    snapshot: &Snapshot,
+    example_host: &str,
+    source: Ordinal,
+) -> Option<String> {
+    let pod = snapshot.pod_name(source);
+    let after_set_name = example_host
+        .strip_prefix(&snapshot.target.name)
+        .and_then(|rest| rest.strip_prefix('-'));
+    let domain =
+        after_set_name.map(|rest| rest.trim_start_matches(|digit: char| digit.is_ascii_digit()));
+    if let Some(domain) = domain.filter(|domain| domain.is_empty() || domain.starts_with('.')) {
+        return Some(pod + domain);
+    }
+
+    // The example is a Service or an IP address. Every pod also has a name in the StatefulSet's own
+    // Service.
+    let service = &snapshot.objects.stateful_set.service_name;
+    let has_headless_service = snapshot.objects.services.known().is_ok_and(|services| {
+        services
+            .iter()
+            .any(|candidate| candidate.is_headless && candidate.name == *service)
+    });
+    has_headless_service.then(|| format!("{pod}.{service}"))
+}
+
+/// Replicas that run no server now. A switchover leaves them out: they continue from the old
+/// primary when they are back.
+#[must_use]
+pub fn find_absent_replicas(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Option<Ordinal>,
+) -> BTreeSet<Ordinal> {
+    let is_absent = |ordinal: &Ordinal| {
+        let pod = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
+        responding_server(snapshot, *ordinal).is_none() && pod.is_none_or(|pod| !pod.is_ready)
+    };
+
+    snapshot
+        .expected_members()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| *ordinal != from && Some(*ordinal) != to)
+        .filter(is_absent)
+        .collect()
+}
+
+/// What keeps a server from becoming the primary, or the old one from becoming a replica.
+pub(super) fn find_promotion_obstacle(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    absent_replicas: &BTreeSet<Ordinal>,
+) -> Option<PromotionObstacle> {
+    let old = snapshot.pod_name(from);
+    let new = snapshot.pod_name(to);
+
+    for (ordinal, _) in snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| *ordinal != from && !absent_replicas.contains(ordinal))
+    {
+        let pod = snapshot.pod_name(ordinal);
+        let Some(replica) = responding_server(snapshot, ordinal) else {
+            let why = format!("{pod} does not respond");
+            return Some(if ordinal == to {
+                PromotionObstacle::UnfitCandidate(why)
+            } else {
+                PromotionObstacle::UnfitOtherServer(why)
+            });
+        };
+        if ordinal == to {
+            if let Some(why) = why_not_promotable(snapshot, ordinal, from) {
+                return Some(PromotionObstacle::UnfitCandidate(format!("{pod} {why}")));
+            }
+        } else if let Some(why) = why_setup_is_unsupported(snapshot, ordinal, replica, from) {
+            return Some(PromotionObstacle::UnfitOtherServer(format!("{pod} {why}")));
+        } else if let Some(why) =
+            why_binlog_is_insufficient(snapshot, ordinal, to).filter(|_| replica.is_delayed())
+        {
+            return Some(PromotionObstacle::UnfitCandidate(format!(
+                "the delayed replica {pod} {why}"
+            )));
+        }
+    }
+
+    let both = responding_server(snapshot, to).zip(responding_server(snapshot, from));
+    if let Some(errant) = both.and_then(|(new, old)| own_errant_transactions(new, old)) {
+        let why = format!(
+            "{new} has transactions that {old} lacks ({errant}): the others would never get them"
+        );
+        return Some(PromotionObstacle::UnfitCandidate(why));
+    }
+
+    if !responding_server(snapshot, from).is_some_and(can_continue_as_replica) {
+        let why = format!(
+            "gtid_current_pos of {old} is not the last position in its binary log, so it could not continue from there as a replica"
+        );
+        return Some(PromotionObstacle::UnfitOtherServer(why));
+    }
+
+    let files = snapshot
+        .members
+        .get(&from)
+        .and_then(|member| member.files.known().ok());
+    match files.and_then(|disk| disk.starts_read_only) {
+        Some(true) => None,
+        Some(false) => Some(PromotionObstacle::StartsWritable(format!(
+            "read_only at the next start of {old}, by its configuration: OFF"
+        ))),
+        None => Some(PromotionObstacle::UnfitOtherServer(format!(
+            "it is unknown whether the configuration of {old} starts it read-only"
+        ))),
+    }
+}
+
+/// Why this replica of `primary` cannot be promoted, regardless of its position. The text follows
+/// the name of its pod.
+pub fn why_not_promotable(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<String> {
+    let replica = responding_server(snapshot, ordinal)?;
+    let logs_replicated_writes = replica.binlog.is_enabled && replica.binlog.logs_replica_updates;
+    let unlogged_reason = || {
+        "does not log what it replicates (log_slave_updates), so no server could replicate from it"
+            .to_owned()
+    };
+    why_setup_is_unsupported(snapshot, ordinal, replica, primary)
+        .or_else(|| why_data_may_differ(replica))
+        .or_else(|| (!logs_replicated_writes).then(unlogged_reason))
+}
+
+/// Why the data of a replica may differ from that of its primary, whatever its position is. Such a
+/// server can stay a replica.
+#[must_use]
+pub fn why_data_may_differ(replica: &Server) -> Option<String> {
+    let [channel] = &replica.channels[..] else {
+        return Some(format!(
+            "has {} replication sources instead of one",
+            replica.channels.len()
+        ));
+    };
+
+    if let Some(filter) = channel.filters.first() {
+        return Some(format!(
+            "has a replication filter ({filter}), so its position does not show which data it has"
+        ));
+    }
+    if replica.is_delayed() {
+        return Some(format!(
+            "has a replication delay of {} s",
+            channel.delay_seconds
+        ));
+    }
+
+    replica
+        .error_skipping_settings
+        .first()
+        .map(|setting| format!("skips replication errors ({setting}): its rows may differ"))
+}
+
+/// Why a server cannot continue from `source` at the position that it has now.
+#[must_use]
+pub fn why_cannot_replicate_from(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    source: Ordinal,
+) -> Option<String> {
+    let is_replica = !responding_server(snapshot, ordinal)?.channels.is_empty();
+    is_replica
+        .then(|| why_source_cannot_change(snapshot, ordinal))
+        .flatten()
+        .or_else(|| why_binlog_is_insufficient(snapshot, ordinal, source))
+}
+
+/// Whether it matters where the binary logs begin: a server may change its source while it is
+/// behind, or may have errant transactions.
+#[must_use]
+pub fn needs_binlog_start(snapshot: &Snapshot) -> bool {
+    let servers = || {
+        snapshot
+            .members
+            .values()
+            .filter_map(|member| member.server.known().ok())
+    };
+    let is_behind = |subject: &Server| {
+        servers().any(|other| {
+            !subject
+                .gtid
+                .applied_position()
+                .covers(&other.gtid.applied_position())
+        })
+    };
+    let may_have_errant_transactions =
+        |subject: &Server| servers().any(|other| subject.needs_log_start(other));
+    // In the middle of a switchover, the old primary has a source, too.
+    let is_mid_switchover = servers().all(|subject| !subject.channels.is_empty());
+
+    servers().any(|subject| {
+        subject.is_delayed()
+            || (is_mid_switchover && may_have_errant_transactions(subject))
+            || (subject.channels.iter().any(|channel| !channel.is_running()) && is_behind(subject))
+    })
+}
+
+/// Why the binary log of `source` may lack transactions that a server needs.
+fn why_binlog_is_insufficient(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    source: Ordinal,
+) -> Option<String> {
+    let applied = responding_server(snapshot, ordinal)?
+        .gtid
+        .applied_position();
+    let pod = snapshot.pod_name(source);
+    let source = responding_server(snapshot, source)?;
+
+    match source
+        .binlog
+        .start
+        .as_ref()
+        .filter(|_| !applied.covers(&source.gtid.applied_position()))?
+    {
+        Fact::Known(start) if start.has_all_after(&applied) => None,
+        Fact::Known(start) => Some(format!(
+            "is at {applied}, but the binary log of {pod} {start}"
+        )),
+        Fact::Unknown(why) => Some(format!(
+            "is at {applied}, and it is unknown where the binary log of {pod} begins: {why}"
+        )),
+    }
+}
+
+/// The statements that correct the settings of the replicas of `primary`, where that cannot lose or
+/// repeat a transaction.
+#[must_use]
+pub fn replica_repair_commands(snapshot: &Snapshot, primary: Ordinal) -> Vec<NextCommand> {
+    let mut commands = Vec::new();
+    for (ordinal, _) in snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| *ordinal != primary)
+    {
+        let Some((replica, channel)) =
+            responding_server(snapshot, ordinal).zip(upstream_channel(snapshot, ordinal))
+        else {
+            continue;
+        };
+        let sql = |statement: &str| {
+            NextCommand::sql_write(
+                &snapshot.target.name,
+                &snapshot.pod_name(ordinal),
+                statement,
+            )
+        };
+
+        if !replica.read_only {
+            commands.push(sql("SET GLOBAL read_only = ON"));
+        }
+
+        // The change deletes the relay log, and an empty position would start with the first
+        // transaction again.
+        let is_safe = (channel.is_running() && responding_server(snapshot, primary).is_some())
+            || channel.is_relay_log_applied;
+        if !channel.uses_gtid
+            && channel.name.is_empty()
+            && is_safe
+            && !replica.gtid.slave_pos.is_empty()
+        {
+            commands.push(sql(
+                "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = slave_pos; START SLAVE",
+            ));
+        }
+    }
+
+    commands
+}
+
+/// Whether `gtid_current_pos`, from which a primary continues as a replica, is the last position
+/// that it has logged. While clients write, the server reads the two values at different moments,
+/// but its own last write is known to be in both.
+fn can_continue_as_replica(primary: &Server) -> bool {
+    let is_same_position = |last: &Gtid, current: &Gtid| {
+        current == last || (last.server == primary.server_id && current.server == primary.server_id)
+    };
+
+    let current = &primary.gtid.current_pos.0;
+    primary.gtid.binlog_pos.0.iter().all(|(domain, last)| {
+        current
+            .get(domain)
+            .is_some_and(|current| is_same_position(last, current))
+    })
+}
+
+/// Describes what is not supported in the replication setup of a replica.
+fn why_setup_is_unsupported(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    replica: &Server,
+    primary: Ordinal,
+) -> Option<String> {
+    if !replica.read_only {
+        return Some("is not read-only".to_owned());
+    }
+    if let Some(why) = why_source_cannot_change(snapshot, ordinal) {
+        return Some(why);
+    }
+
+    let channel = upstream_channel(snapshot, ordinal)?;
+    let host = &channel.source_host;
+    if resolve_channel_source(snapshot, ordinal, channel) != ReplicationSource::Pod(primary) {
+        return Some(format!(
+            "replicates from {host}, which is not known to be {}",
+            snapshot.pod_name(primary)
+        ));
+    }
+
+    let service = &snapshot.objects.stateful_set.service_name;
+    source_host_name(snapshot, host, primary)
+        .is_none()
+        .then(|| format!("replicates from {host}, and no headless Service {service} provides names of other servers for it"))
+}
+
+fn why_source_cannot_change(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+    match upstream_channel(snapshot, ordinal) {
+        None => Some("does not replicate from exactly one server of the cluster".to_owned()),
+        Some(channel) => (!channel.uses_gtid)
+            .then(|| "does not replicate by GTID, but by file and position".to_owned()),
+    }
+}

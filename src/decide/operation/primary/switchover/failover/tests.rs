@@ -1,0 +1,269 @@
+use super::*;
+use crate::model::binary_log::BinlogStart;
+use crate::model::fact::Fact;
+use crate::model::kubernetes::{ContainerState, NodeReady};
+use crate::model::replica::{IoThreadState, ServerError};
+use crate::model::testing::{healthy_replication, make_unresponsive, server_report_mut};
+
+fn unresponsive_primary() -> Snapshot {
+    let mut snapshot = healthy_replication();
+    make_unresponsive(&mut snapshot, 0);
+    snapshot
+}
+
+#[test]
+fn a_pod_whose_server_never_started_does_not_say_where_an_earlier_one_runs() {
+    let mut snapshot = unresponsive_primary();
+    assert!(has_run_in_current_pod(&snapshot, Ordinal(0)));
+
+    let pod = snapshot
+        .members
+        .get_mut(&Ordinal(0))
+        .unwrap()
+        .pod
+        .as_mut()
+        .unwrap();
+    pod.containers[0].state = ContainerState::Waiting {
+        reason: "ContainerCreating".to_owned(),
+        message: String::new(),
+    };
+    assert!(!has_run_in_current_pod(&snapshot, Ordinal(0)));
+
+    snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
+    assert!(!has_run_in_current_pod(&snapshot, Ordinal(0)));
+
+    let mut nodes = snapshot.objects.nodes.known().unwrap().clone();
+    assert_eq!(
+        may_run_on_any_node_refusal(&snapshot, Ordinal(0), &nodes),
+        None
+    );
+    nodes[2].ready = NodeReady::No("KubeletNotReady".to_owned());
+    let refusal = may_run_on_any_node_refusal(&snapshot, Ordinal(0), &nodes).unwrap();
+    assert!(
+        refusal.summary.contains(&nodes[2].name),
+        "{}",
+        refusal.summary
+    );
+}
+
+fn set_received_position(snapshot: &mut Snapshot, ordinal: u32, position: &str) {
+    server_report_mut(snapshot, ordinal).channels[0].gtid_io_pos = position.parse().unwrap();
+}
+
+/// The elected ordinal, or the reasons and commands of the refusal.
+fn election_outcome(
+    snapshot: &Snapshot,
+    requested: Option<u32>,
+    accepted: &str,
+) -> Result<u32, String> {
+    let elected = elect_new_primary(
+        snapshot,
+        Ordinal(0),
+        requested.map(Ordinal),
+        Some(&LossToken(accepted.to_owned())),
+    );
+    elected
+        .map(|elected| elected.to.0)
+        .map_err(|refusal| format!("{:?} {:?}", refusal.evidence, refusal.suggested_commands))
+}
+
+#[test]
+fn what_a_worse_replica_lacks_has_to_be_accepted() {
+    let mut snapshot = unresponsive_primary();
+    set_received_position(&mut snapshot, 2, "0-10-3520");
+    assert_eq!(election_outcome(&snapshot, None, ""), Ok(2));
+    assert!(
+        election_outcome(&snapshot, Some(1), "db-2:0-10-3515..3519")
+            .unwrap_err()
+            .contains("--accept-data-loss=db-2:0-10-3515..3520")
+    );
+
+    server_report_mut(&mut snapshot, 2).channels[0].delay_seconds = 60;
+    assert!(
+        election_outcome(&snapshot, None, "")
+            .unwrap_err()
+            .contains("db-2 has received 0-10-3515..3520")
+    );
+    assert_eq!(
+        election_outcome(&snapshot, None, "db-2:0-10-3515..3520"),
+        Ok(1)
+    );
+    assert_eq!(
+        unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1))[0].0,
+        Ordinal(2)
+    );
+}
+
+#[test]
+fn a_relay_log_that_the_server_would_delete_counts_as_lost() {
+    let mut snapshot = unresponsive_primary();
+    set_received_position(&mut snapshot, 1, "0-10-3520");
+    server_report_mut(&mut snapshot, 1).channels[0].is_sql_thread_running = false;
+    assert_eq!(election_outcome(&snapshot, None, ""), Ok(1));
+
+    server_report_mut(&mut snapshot, 1).channels[0].io_thread = IoThreadState::No;
+    assert!(
+        election_outcome(&snapshot, Some(1), "")
+            .unwrap_err()
+            .contains("deletes its relay log")
+    );
+}
+
+#[test]
+fn writes_on_a_replica_do_not_make_it_the_best_one() {
+    let mut snapshot = unresponsive_primary();
+    let replica = server_report_mut(&mut snapshot, 1);
+    let own_gtid = format!("0-{}-3515", replica.server_id);
+    (replica.gtid.binlog_pos, replica.gtid.binlog_state) = (
+        own_gtid.parse().unwrap(),
+        format!("0-10-3514,{own_gtid}").parse().unwrap(),
+    );
+    assert_eq!(election_outcome(&snapshot, None, ""), Ok(2));
+}
+
+#[test]
+fn a_replica_is_not_attached_to_a_log_that_begins_too_late() {
+    let mut snapshot = unresponsive_primary();
+    server_report_mut(&mut snapshot, 1).binlog.start =
+        Some(Fact::Known(BinlogStart::after_gtids(["0-10-3510"
+            .parse()
+            .unwrap()])));
+    let slow = &mut server_report_mut(&mut snapshot, 2).gtid;
+    (slow.slave_pos, slow.binlog_pos) =
+        ("0-10-3500".parse().unwrap(), "0-10-3500".parse().unwrap());
+    assert!(
+        unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1))[0]
+            .1
+            .contains("begins after transaction 3510")
+    );
+    assert_eq!(
+        election_outcome(&snapshot, None, ""),
+        Ok(2),
+        "it has received as much, and keeps both replicas"
+    );
+}
+
+#[test]
+fn a_primary_that_responds_is_replaced_only_if_no_replica_can_connect() {
+    let mut snapshot = healthy_replication();
+    server_report_mut(&mut snapshot, 1).channels[0].io_thread = IoThreadState::Connecting;
+    assert!(!is_primary_isolated(&snapshot, Ordinal(0)));
+
+    server_report_mut(&mut snapshot, 2).channels[0].io_thread = IoThreadState::Connecting;
+    assert!(is_primary_isolated(&snapshot, Ordinal(0)));
+    assert!(
+        election_outcome(&snapshot, None, "")
+            .unwrap_err()
+            .contains("--accept-data-loss=db-0:after:0-10-3514")
+    );
+
+    server_report_mut(&mut snapshot, 0).uptime = Duration::from_secs(20);
+    assert!(
+        !is_primary_isolated(&snapshot, Ordinal(0)),
+        "the replicas have not tried again since its restart"
+    );
+}
+
+/// A failover that has begun, and the cluster after the pod of the primary is gone.
+fn failover_after_fencing(mut snapshot: Snapshot, accepted: &str) -> (Switchover, Snapshot) {
+    let request = FailoverRequest {
+        to: None,
+        has_external_routing: true,
+        accepted_loss: Some(LossToken(accepted.to_owned())),
+    };
+    let Ok(BeginDecision::Begin(_, failover)) = begin_failover(&request, &snapshot) else {
+        panic!("it does not begin")
+    };
+    snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
+    (failover, snapshot)
+}
+
+/// The first step, or what is waited for, or the code of the refusal.
+fn describe_next(failover: &Switchover, snapshot: &Snapshot) -> String {
+    match decide_failover(
+        snapshot,
+        failover,
+        failover.failed_primary.as_ref().unwrap(),
+    )
+    .unwrap()
+    {
+        Decision::Proceed(plan) => plan.steps[0].id.clone(),
+        Decision::Wait { why, .. } => why,
+        Decision::Refuse(refusal) => refusal.rule.code.to_owned(),
+        Decision::Done => String::new(),
+    }
+}
+
+#[test]
+fn the_promotion_is_not_begun_before_the_relay_log_is_applied() {
+    let (failover, mut snapshot) = failover_after_fencing(unresponsive_primary(), "");
+    assert_eq!(describe_next(&failover, &snapshot), "promote db-1");
+
+    set_received_position(&mut snapshot, 1, "0-10-9000");
+    assert_eq!(describe_next(&failover, &snapshot), "apply on db-1");
+
+    server_report_mut(&mut snapshot, 1).channels[0].sql_error = Some(ServerError {
+        code: 1062,
+        text: "Duplicate entry".to_owned(),
+    });
+    assert_eq!(describe_next(&failover, &snapshot), "MDB794");
+}
+
+#[test]
+fn a_pod_that_is_deleted_by_force_meanwhile_proves_nothing() {
+    let (failover, mut snapshot) = failover_after_fencing(unresponsive_primary(), "");
+    let Fact::Known(nodes) = &mut snapshot.objects.nodes else {
+        panic!("nodes")
+    };
+    nodes[0].ready = NodeReady::Unresponsive { since: None };
+    assert_eq!(describe_next(&failover, &snapshot), "MDB798");
+}
+
+#[test]
+fn a_replica_that_was_given_up_is_not_waited_for_when_the_old_primary_returns() {
+    let mut before = unresponsive_primary();
+    let mut returned = healthy_replication();
+    make_unresponsive(&mut before, 2);
+    make_unresponsive(&mut returned, 2);
+    let (failover, _) = failover_after_fencing(before, "db-2:unread");
+
+    returned
+        .members
+        .get_mut(&Ordinal(0))
+        .unwrap()
+        .pod
+        .as_mut()
+        .unwrap()
+        .uid = "new".to_owned();
+    server_report_mut(&mut returned, 0).read_only = true;
+    assert_eq!(describe_next(&failover, &returned), "follow db-1");
+}
+
+#[test]
+fn no_server_is_promoted_beside_a_writable_replica() {
+    let mut snapshot = unresponsive_primary();
+    server_report_mut(&mut snapshot, 2).read_only = false;
+    assert!(
+        election_outcome(&snapshot, None, "")
+            .unwrap_err()
+            .contains("SET GLOBAL read_only = ON")
+    );
+}
+
+#[test]
+fn a_server_without_a_source_is_attached_only_without_transactions_of_its_own() {
+    let mut snapshot = unresponsive_primary();
+    server_report_mut(&mut snapshot, 2).channels.clear();
+    assert_eq!(unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1)), []);
+
+    let stray = server_report_mut(&mut snapshot, 2);
+    let own_gtid = format!("0-{}-9000", stray.server_id).parse().unwrap();
+    stray.gtid.binlog_state.0.push(own_gtid);
+    let unattachable = unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1));
+    assert!(
+        unattachable[0]
+            .1
+            .starts_with("has transactions that db-1 lacks"),
+        "{unattachable:?}"
+    );
+}

@@ -1,0 +1,472 @@
+//! `pvc expand`: expands one PVC after the other, and waits until each file system shows the new
+//! size.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::finding::NextCommand;
+use crate::decide::rules::volumes::NOT_EXPANDED;
+use crate::decide::volumes::claim_template::ClaimTemplate;
+use crate::decide::volumes::data_claim_template;
+use crate::decide::volumes::expand::{
+    ExpansionDecision, decide_expansion, has_file_system_grown, has_reached_size,
+};
+use crate::decide::volumes::report::{
+    ClaimChangeState, ClaimReport, VolumeOutcome, VolumeReport, format_volume_count, was_or_were,
+};
+use crate::model::fact::{Fact, Why};
+use crate::model::names::Ordinal;
+use crate::model::quantity::Quantity;
+use crate::model::snapshot::Snapshot;
+use crate::model::volumes::PvcDetails;
+
+use crate::decide::operation::checks::gates::wait_decision;
+use crate::decide::operation::manager::rollout::is_rolling_out;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+
+/// The time limit for expanding one PVC. Some storage systems copy the data.
+const EXPANSION_TIMEOUT: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExpandProcedure {
+    size: Quantity,
+    items: Vec<ClaimReport>,
+    /// The requested size of each PVC before the first step.
+    #[serde(rename = "requests")]
+    original_requests: BTreeMap<Ordinal, String>,
+    /// The size in bytes of each file system before the first step, if a pod showed it.
+    #[serde(rename = "fileSystems")]
+    original_file_system_sizes: BTreeMap<Ordinal, u64>,
+    /// The size in the claim template, if it is smaller than the new size.
+    #[serde(rename = "template")]
+    smaller_template_size: Option<Quantity>,
+    /// Which claim template to change. `None` while a rollout is unfinished.
+    #[serde(default)]
+    #[serde(rename = "replaceable")]
+    template_to_replace: Option<ClaimTemplate>,
+}
+
+pub fn begin_expand(
+    size: &Quantity,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<ExpandProcedure>, Why> {
+    let classes: Vec<_> = snapshot
+        .storage
+        .storage_classes
+        .iter()
+        .map(|(name, class)| (name.as_str(), class.clone()))
+        .collect();
+    let growths = match decide_expansion(
+        snapshot,
+        snapshot.storage.volumes.known().map_err(Clone::clone)?,
+        &classes,
+        size,
+    )? {
+        ExpansionDecision::Refuse(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        ExpansionDecision::NothingToDo => Vec::new(),
+        ExpansionDecision::Expand(growths) => growths,
+    };
+
+    let mut items = Vec::new();
+    let mut original_requests = BTreeMap::new();
+    let mut original_file_system_sizes = BTreeMap::new();
+    for growth in growths {
+        let requested_size = growth.volume.requested_size.clone().unwrap_or_default();
+        let reason = if growth.is_already_requested {
+            format!("{size} was requested before, and is not finished")
+        } else {
+            format!("from {requested_size} to {size}")
+        };
+        items.push(ClaimReport::new(
+            &growth.volume,
+            growth.ordinal,
+            ClaimChangeState::WouldExpand,
+            reason,
+        ));
+        original_requests.insert(growth.ordinal, requested_size);
+        original_file_system_sizes.extend(
+            file_system_size(snapshot, growth.ordinal)
+                .known()
+                .map(|bytes| (growth.ordinal, *bytes)),
+        );
+    }
+
+    let template_size = data_claim_template(snapshot).and_then(|name| {
+        snapshot
+            .storage
+            .template_sizes
+            .get(name)?
+            .parse::<Quantity>()
+            .ok()
+    });
+    let smaller_template_size =
+        template_size.filter(|smaller_template_size| smaller_template_size.bytes < size.bytes);
+
+    Ok(BeginDecision::from_snapshot(
+        snapshot,
+        ExpandProcedure {
+            size: size.clone(),
+            items,
+            original_requests,
+            original_file_system_sizes,
+            smaller_template_size,
+            template_to_replace: replaceable_template(snapshot),
+        },
+    ))
+}
+
+impl ExpandProcedure {
+    /// The current state of a PVC whose expansion is unfinished, with the reason.
+    fn expansion_status(
+        &self,
+        snapshot: &Snapshot,
+        item: &ClaimReport,
+    ) -> Result<(ClaimChangeState, String), Why> {
+        let Some(claim) = find_pvc(snapshot, item)? else {
+            return Ok((
+                ClaimChangeState::Failed,
+                "it was deleted, or replaced by a new one".to_owned(),
+            ));
+        };
+
+        let requested_size = claim.requested_size.as_deref().unwrap_or("nothing");
+        // The API server normalizes sizes: 2048Mi becomes 2Gi.
+        let is_requested = requested_size
+            .parse::<Quantity>()
+            .is_ok_and(|parsed_size| parsed_size.bytes == self.size.bytes);
+        let is_unchanged = self
+            .original_requests
+            .get(&item.ordinal)
+            .is_some_and(|before| before == requested_size);
+
+        Ok(match claim.infeasible_resize_status() {
+            _ if item.state == ClaimChangeState::WouldExpand && is_unchanged => {
+                (item.state, item.reason.clone())
+            }
+            _ if !is_requested => (
+                ClaimChangeState::Failed,
+                format!("another client has changed its request to {requested_size}"),
+            ),
+            Some(status) => (
+                ClaimChangeState::Failed,
+                format!("the storage cannot expand it: {status}"),
+            ),
+            None => self.resize_status(snapshot, claim, item.ordinal),
+        })
+    }
+
+    /// How far the volume and its file system have grown. Only a running pod shows the size of the
+    /// file system (safety G6).
+    fn resize_status(
+        &self,
+        snapshot: &Snapshot,
+        claim: &PvcDetails,
+        ordinal: Ordinal,
+    ) -> (ClaimChangeState, String) {
+        let is_resize_pending = claim
+            .conditions
+            .iter()
+            .any(|condition| condition == "FileSystemResizePending");
+        if !has_reached_size(claim, &self.size) && !is_resize_pending {
+            return (
+                ClaimChangeState::Expanding,
+                format!(
+                    "the capacity of {} is {}",
+                    claim.name,
+                    claim.capacity.as_deref().unwrap_or("unknown")
+                ),
+            );
+        }
+
+        let pod = snapshot.pod_name(ordinal);
+        let original_size = self.original_file_system_sizes.get(&ordinal).copied();
+        match file_system_size(snapshot, ordinal) {
+            Fact::Unknown(Why::NotRunning(why)) if is_resize_pending => (
+                ClaimChangeState::Pending,
+                format!("its file system grows at the next start of its pod: {why}"),
+            ),
+            Fact::Unknown(Why::NotRunning(why)) => (
+                ClaimChangeState::Expanded,
+                format!("Kubernetes reports it; no pod shows the file system: {why}"),
+            ),
+            Fact::Unknown(why @ Why::Forbidden(_)) if !is_resize_pending => (
+                ClaimChangeState::Expanded,
+                format!("Kubernetes reports it; the file system could not be checked: {why}"),
+            ),
+            Fact::Unknown(why) => (
+                ClaimChangeState::Expanding,
+                format!("the file system in {pod} cannot be checked: {why}"),
+            ),
+            Fact::Known(total)
+                if !is_resize_pending
+                    && has_file_system_grown(total, original_size, &self.size) =>
+            {
+                (
+                    ClaimChangeState::Expanded,
+                    format!("{} MiB in {pod}", total >> 20),
+                )
+            }
+            Fact::Known(total) => (
+                ClaimChangeState::Expanding,
+                format!("the file system in {pod} has {} MiB", total >> 20),
+            ),
+        }
+    }
+
+    fn failed_item(&self) -> Option<&ClaimReport> {
+        self.items
+            .iter()
+            .find(|item| item.state == ClaimChangeState::Failed)
+    }
+
+    fn describe_result(&self, name: &str) -> String {
+        let expanded_count = self
+            .items
+            .iter()
+            .filter(|item| {
+                matches!(
+                    item.state,
+                    ClaimChangeState::Expanded | ClaimChangeState::Pending
+                )
+            })
+            .count();
+        if expanded_count == self.items.len() {
+            return format!(
+                "{} of {name} {} {} now.",
+                format_volume_count(expanded_count),
+                if expanded_count == 1 { "has" } else { "have" },
+                self.size
+            );
+        }
+
+        format!(
+            "{expanded_count} of {} of {name} {} expanded. Kubernetes continues an expansion that was requested.",
+            format_volume_count(self.items.len()),
+            was_or_were(expanded_count)
+        )
+    }
+
+    /// The note that a new member would get a smaller volume, because the claim template cannot be
+    /// changed.
+    fn template_note(&self, name: &str) -> Option<String> {
+        let template_size = self.smaller_template_size.as_ref()?;
+        let size = &self.size;
+        let fact = format!(
+            "The claim template of {name} still requests {template_size}, so a new member would get a \
+             volume of that size. Kubernetes does not allow a change of it."
+        );
+
+        Some(if self.template_to_replace.is_some() {
+            format!(
+                "{fact} After the expansion, replace the StatefulSet by one with {size}; its pods \
+                 keep running. With Helm or GitOps, change the size there, and delete the \
+                 StatefulSet with --cascade=orphan before the change is applied."
+            )
+        } else {
+            format!(
+                "{fact} Finish the rollout of {name}, then run this command again: it prints how \
+                 to replace the StatefulSet."
+            )
+        })
+    }
+}
+
+/// A new StatefulSet knows no earlier revision, so a pod that a partition holds back would get the
+/// newest template at its next start. That is why no replacement is offered during a rollout.
+fn replaceable_template(snapshot: &Snapshot) -> Option<ClaimTemplate> {
+    ClaimTemplate::for_data_directory(snapshot).filter(|_| !is_rolling_out(snapshot))
+}
+
+impl Procedure for ExpandProcedure {
+    fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+        if let Some(item) = self.failed_item() {
+            let refusal = Refusal::new(
+                &NOT_EXPANDED,
+                format!("{} was not expanded: {}", item.name, item.reason),
+            );
+            return Ok(Decision::Refuse(
+                refusal.suggest_kubectl(&format!("describe pvc {}", item.name)),
+            ));
+        }
+
+        let mut steps = Vec::new();
+        for item in self.items.iter().filter(|item| item.is_unfinished()) {
+            let from = find_pvc(snapshot, item)?
+                .and_then(|claim| claim.requested_size.clone())
+                .unwrap_or_default();
+            if item.state == ClaimChangeState::Expanding {
+                return Ok(wait_decision(&item.reason, EXPANSION_TIMEOUT));
+            }
+
+            let description = format!(
+                "expand PVC {} from {from} to {}, and wait for its file system",
+                item.name, self.size
+            );
+            let action = Action::ExpandPvc {
+                name: item.name.clone(),
+                uid: item.uid.clone(),
+                from,
+                to: self.size.to_string(),
+            };
+            steps.push(
+                Step::new(format!("expand {}", item.name), description, action).into_irreversible(),
+            );
+        }
+
+        let notes = self
+            .template_note(&snapshot.target.name)
+            .into_iter()
+            .collect();
+        Ok(Decision::Proceed(Plan {
+            notes,
+            ..Plan::default()
+        })
+        .with_steps_appended(steps))
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        OperationSummary::new(self.describe_result(&snapshot.target.name))
+    }
+
+    /// Nothing is reverted, because a volume cannot shrink.
+    fn plan_abort(
+        &self,
+        _snapshot: &Snapshot,
+        _memo: &Memo,
+        _started_steps: &[StartedStep],
+    ) -> Decision {
+        Decision::Done
+    }
+
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        _default_summary: OperationSummary,
+    ) -> OperationSummary {
+        self.completion_summary(snapshot, None)
+    }
+
+    /// An expansion does not depend on the servers.
+    fn is_partition_safe(&self) -> bool {
+        true
+    }
+
+    fn record_observations(&mut self, snapshot: &Snapshot) {
+        self.template_to_replace = replaceable_template(snapshot);
+
+        while let Some(index) = self
+            .items
+            .iter()
+            .position(ClaimReport::is_unfinished)
+            .filter(|_| self.failed_item().is_none())
+        {
+            let Ok(status) = self.expansion_status(snapshot, &self.items[index]) else {
+                return;
+            };
+            let item = &mut self.items[index];
+            (item.state, item.reason) = status;
+            if item.is_unfinished() {
+                return;
+            }
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
+        if let Some(item) = self
+            .items
+            .iter_mut()
+            .find(|item| action.pvc_name() == Some(&item.name))
+        {
+            item.state = ClaimChangeState::Expanding;
+        }
+    }
+
+    fn volume_report(
+        &self,
+        name: &str,
+        outcome: VolumeOutcome,
+        why: Option<&str>,
+    ) -> Option<VolumeReport> {
+        let (outcome, why) = if self.failed_item().is_some() {
+            (VolumeOutcome::Failed, None)
+        } else {
+            (outcome, why)
+        };
+
+        let mut report = VolumeReport::new(outcome, &self.items, why);
+        report.message = match outcome {
+            VolumeOutcome::Declined | VolumeOutcome::NoTerminal => {
+                return Some(VolumeReport {
+                    message: "Nothing was changed.".to_owned(),
+                    ..report
+                });
+            }
+            VolumeOutcome::NothingToDo => {
+                format!("Every volume of {name} already has {} or more.", self.size)
+            }
+            VolumeOutcome::Planned | VolumeOutcome::Denied => {
+                format!(
+                    "{} would be expanded to {}, one after the other.",
+                    format_volume_count(report.count_in_state(ClaimChangeState::WouldExpand)),
+                    self.size
+                )
+            }
+            _ => self.describe_result(name),
+        };
+
+        if let Some(item) = report
+            .items
+            .iter()
+            .find(|item| item.state == ClaimChangeState::Failed)
+        {
+            (report.rule, report.next_commands) = (
+                Some(&NOT_EXPANDED),
+                vec![NextCommand::kubectl(&format!("describe pvc {}", item.name))],
+            );
+        } else if let Some(note) = self
+            .template_note(name)
+            .filter(|_| outcome != VolumeOutcome::Stopped)
+        {
+            report.notes = vec![note];
+            let is_expanded = matches!(outcome, VolumeOutcome::Done | VolumeOutcome::NothingToDo);
+            if let Some(template) = self.template_to_replace.as_ref().filter(|_| is_expanded) {
+                report.next_commands = template.resize_commands(name, &self.size);
+            }
+        }
+
+        Some(report)
+    }
+}
+
+fn find_pvc<'a>(snapshot: &'a Snapshot, item: &ClaimReport) -> Result<Option<&'a PvcDetails>, Why> {
+    Ok(snapshot
+        .storage
+        .volumes
+        .known()
+        .map_err(Clone::clone)?
+        .iter()
+        .find(|claim| claim.uid == item.uid))
+}
+
+/// The size in bytes of the file system that holds the data directory.
+fn file_system_size(snapshot: &Snapshot, ordinal: Ordinal) -> Fact<u64> {
+    let member = snapshot.members.get(&ordinal);
+    member.map_or_else(
+        || Fact::Unknown(Why::NotRunning("there is no pod".to_owned())),
+        |member| member.files.clone().map(|files| files.space.total),
+    )
+}

@@ -1,0 +1,4 @@
+//! Operations on PersistentVolumeClaims.
+
+pub mod expand;
+pub mod prune;

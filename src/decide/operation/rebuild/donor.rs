@@ -1,0 +1,393 @@
+//! Finds the source of the SST: exactly one primary component without the rebuilt member, with a
+//! possible donor in it.
+
+use std::collections::BTreeSet;
+
+use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::operation::checks::gates::{galera_state_of, reasons_against_stop};
+use crate::decide::operation::plan::Refusal;
+use crate::decide::recover::find_death_proof;
+use crate::decide::rules::operations as rules;
+use crate::decide::rules::start::TRANSFER_REFUSED;
+use crate::model::fact::Why;
+use crate::model::galera::{Component, GaleraComponents, OtherMemberKind, donor_ordinals};
+use crate::model::kubernetes::PodManagement;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::start_failure::LoggedFailureCause;
+
+/// The Galera component that continues without the rebuilt member, and the possible donors in it.
+pub struct DonorComponent {
+    pub component: Component,
+    /// The members that can be the donor: Synced, and not desynced by hand.
+    pub possible_donors: BTreeSet<Ordinal>,
+}
+
+impl DonorComponent {
+    /// The members of the component other than the one that is rebuilt.
+    pub fn members_except(&self, member: Ordinal) -> BTreeSet<Ordinal> {
+        self.component
+            .ordinals
+            .iter()
+            .copied()
+            .filter(|ordinal| *ordinal != member)
+            .collect()
+    }
+
+    /// A note on the expected SST: its method, its size and the possible donors.
+    pub fn describe_sst(&self, snapshot: &Snapshot, name: &str) -> String {
+        let donor_pods: Vec<String> = self
+            .possible_donors
+            .iter()
+            .map(|ordinal| snapshot.pod_name(*ordinal))
+            .collect();
+        let first_donor = self.possible_donors.first().copied();
+        let method = first_donor
+            .and_then(|donor| galera_state_of(snapshot, donor))
+            .map_or("", |galera| galera.sst_method.as_str());
+        let size = first_donor
+            .and_then(|donor| snapshot.members.get(&donor)?.files.known().ok()?.data_bytes)
+            .map_or_else(String::new, |bytes| format!(", up to {} MiB", bytes >> 20));
+
+        let donor_impact = match (method, self.possible_donors.len()) {
+            ("rsync" | "mysqldump", 1) => {
+                " It is the only possible donor, and accepts no writes meanwhile."
+            }
+            ("rsync" | "mysqldump", _) => " The donor accepts no writes meanwhile.",
+            (_, 1) => {
+                " It is the only possible donor: until the SST is complete, no other member has a good copy."
+            }
+            _ => "",
+        };
+
+        format!(
+            "{name} receives an SST ({method}{size}), not IST, from {}.{donor_impact}",
+            donor_pods.join(" or ")
+        )
+    }
+}
+
+/// Finds the component that can provide the SST for `member`. The inner `Err` refuses because there
+/// is none.
+///
+/// # Errors
+/// The state of a running member is unknown: it may be in a component of its own.
+pub fn find_donor_component(
+    snapshot: &Snapshot,
+    member: Ordinal,
+) -> Result<Result<DonorComponent, Refusal>, Why> {
+    let unknown_state = snapshot
+        .members
+        .keys()
+        .filter(|ordinal| find_death_proof(snapshot, **ordinal).is_none())
+        .find_map(|ordinal| match server_availability(snapshot, *ordinal) {
+            ServerAvailability::Unknown(why) => Some(match why {
+                Why::Forbidden(_) => why.clone(),
+                why => Why::Failed(format!(
+                    "the state of {} is unknown: {why}",
+                    snapshot.pod_name(*ordinal)
+                )),
+            }),
+            _ => None,
+        });
+    if let Some(why) = unknown_state {
+        return Err(why);
+    }
+
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let has_others =
+        |component: &&Component| component.ordinals.iter().any(|ordinal| *ordinal != member);
+    let primaries: Vec<&Component> = groups.primary_components().filter(has_others).collect();
+    let name = snapshot.pod_name(member);
+
+    // This is checked first: until all members know that one has joined or left, they appear to be
+    // in several components for a moment.
+    if groups.is_membership_changing() {
+        let summary = format!(
+            "{name} cannot be rebuilt at this moment: the members are negotiating their membership"
+        );
+        let refusal = Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
+            .into_transient()
+            .with_evidence(describe_components(snapshot, &groups));
+        return Ok(Err(
+            refusal.suggest_plugin(&format!("status {}", snapshot.target.name))
+        ));
+    }
+
+    let [component] = primaries[..] else {
+        let (summary, because) = if primaries.is_empty() {
+            (
+                format!(
+                    "no other member can be the donor for {name}: none is in a primary component"
+                ),
+                describe_components(snapshot, &groups),
+            )
+        } else {
+            (
+                format!(
+                    "the other members of {} are in two primary components",
+                    snapshot.target.name
+                ),
+                describe_components(snapshot, &groups),
+            )
+        };
+        return Ok(Err(no_donor_refusal(snapshot, summary, because)));
+    };
+
+    if component.state_uuid.is_nil() {
+        return Ok(Err(no_donor_refusal(
+            snapshot,
+            "the other members have no state UUID (zero UUID), so it is unknown whether their data is the same".to_owned(),
+            Vec::new(),
+        )));
+    }
+
+    let possible_donors: BTreeSet<Ordinal> = component
+        .ordinals
+        .iter()
+        .copied()
+        .filter(|ordinal| *ordinal != member && can_be_donor(snapshot, *ordinal))
+        .collect();
+    if possible_donors.is_empty() {
+        let summary = format!(
+            "no other member can be the donor for {name}: none is Synced, or it is desynced by hand"
+        );
+        return Ok(Err(no_donor_refusal(
+            snapshot,
+            summary,
+            describe_components(snapshot, &groups),
+        )));
+    }
+
+    Ok(Ok(DonorComponent {
+        component: component.clone(),
+        possible_donors,
+    }))
+}
+
+/// Refuses if the log of a donor says that it has just rejected the login of the SST account, so
+/// that no member can receive an SST.
+pub fn sst_login_refusal_from_logs(snapshot: &Snapshot) -> Option<Refusal> {
+    let mut failures = snapshot
+        .failed_starts
+        .iter()
+        .filter_map(|start| Some((&start.pod, start.failure.known().ok()?.as_ref()?)));
+    let (pod, failure) =
+        failures.find(|(_, failure)| failure.cause == Some(LoggedFailureCause::TransferRefused))?;
+
+    let refusal = sst_login_refusal(
+        failure.logged_by_pod.as_deref().unwrap_or("the donor"),
+        &failure.line,
+    );
+    Some(refusal.with_evidence([format!(
+        "once the account is corrected, delete the pod {pod}: it then joins without `rebuild`"
+    )]))
+}
+
+/// The refusal if a donor rejects the login of the SST account, which is the same for every joining
+/// member.
+pub fn sst_login_refusal(donor: &str, error: &str) -> Refusal {
+    let summary = format!(
+        "no member can receive an SST: {donor} rejects the login of the SST account (wsrep_sst_auth)"
+    );
+    let refusal =
+        Refusal::new(&TRANSFER_REFUSED, summary).with_evidence([format!("{donor}: {error}")]);
+    refusal.suggest_plugin(&format!("explain {}", TRANSFER_REFUSED.code))
+}
+
+/// The members that may become the donor for `member` and log in with the SST account then.
+pub fn donors_using_sst_account(
+    snapshot: &Snapshot,
+    member: Ordinal,
+) -> impl Iterator<Item = Ordinal> + '_ {
+    let uses_account = move |ordinal: Ordinal| {
+        galera_state_of(snapshot, ordinal).is_some_and(|galera| galera.sst_method == "mariabackup")
+    };
+    snapshot.members.keys().copied().filter(move |ordinal| {
+        *ordinal != member && can_be_donor(snapshot, *ordinal) && uses_account(*ordinal)
+    })
+}
+
+/// Whether the member's server is crash-looping. It may or may not respond while its container runs
+/// for a moment: that is temporary and proves nothing.
+pub fn is_crash_looping(snapshot: &Snapshot, member: Ordinal) -> bool {
+    let database_container = snapshot
+        .members
+        .get(&member)
+        .and_then(|member| database_container(snapshot, member));
+    let is_unreachable = matches!(server_availability(snapshot, member), ServerAvailability::Unknown(why) if !matches!(why, Why::Forbidden(_) | Why::NotAsked));
+    is_unreachable
+        && database_container
+            .is_some_and(|container| container.restart_count > 0 && !container.is_ready)
+}
+
+fn can_be_donor(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    galera_state_of(snapshot, ordinal)
+        .is_some_and(|galera| galera.status.is_serving() && !galera.desync)
+}
+
+fn describe_components(snapshot: &Snapshot, groups: &GaleraComponents) -> Vec<String> {
+    let describe = |component: &Component| {
+        let names: Vec<String> = component
+            .ordinals
+            .iter()
+            .map(|ordinal| snapshot.pod_name(*ordinal))
+            .collect();
+        format!(
+            "{} component: {}",
+            if component.is_primary {
+                "primary"
+            } else {
+                "non-primary"
+            },
+            names.join(", ")
+        )
+    };
+    groups.components.iter().map(describe).collect()
+}
+
+fn no_donor_refusal(snapshot: &Snapshot, summary: String, because: Vec<String>) -> Refusal {
+    Refusal::new(&rules::NO_DONOR, summary)
+        .with_evidence(because)
+        .suggest_plugin(&format!("status {}", snapshot.target.name))
+}
+
+/// The refusal if the state UUID of the others has changed.
+pub fn state_uuid_changed_refusal(snapshot: &Snapshot) -> Refusal {
+    no_donor_refusal(
+        snapshot,
+        format!(
+            "the other members of {} have another state UUID than when this operation began",
+            snapshot.target.name
+        ),
+        Vec::new(),
+    )
+}
+
+/// Refuses if the member cannot be stopped now. Inside the component, the rules of `can-stop` apply
+/// (safety D1). Outside it, only a state transfer or a membership negotiation among the others is a
+/// reason. `load` is the limit for the others (safety D7), which applies only before the first
+/// step.
+pub fn member_stop_refusal(
+    snapshot: &Snapshot,
+    source: &DonorComponent,
+    member: Ordinal,
+    load: ToleratedLoad,
+) -> Result<Option<Refusal>, Why> {
+    let component = &source.component;
+    let is_still_counted = component
+        .other_members
+        .iter()
+        .any(|other| other.kind == OtherMemberKind::Unresponsive(member));
+    let is_inside = component.ordinals.contains(&member) || is_still_counted;
+
+    let mut reasons = if is_inside {
+        reasons_against_stopping_member(snapshot, member, load)?
+    } else {
+        component_busy_reasons(snapshot, source)
+    };
+    reasons.extend(ordered_ready_blocker(snapshot, member));
+    if reasons.is_empty() {
+        return Ok(None);
+    }
+
+    let name = snapshot.pod_name(member);
+    let summary = format!("{name} cannot be rebuilt at this moment");
+    Ok(Some(
+        Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
+            .into_transient()
+            .with_evidence(reasons)
+            .suggest_plugin(&format!("can-stop {name}")),
+    ))
+}
+
+fn reasons_against_stopping_member(
+    snapshot: &Snapshot,
+    member: Ordinal,
+    tolerated_load: ToleratedLoad,
+) -> Result<Vec<String>, Why> {
+    reasons_against_stop(
+        snapshot,
+        &StopScope {
+            ordinals: BTreeSet::from([member]),
+            includes_nodes: false,
+            tolerated_load,
+            leave_mode: LeaveMode::PossiblyAbrupt,
+        },
+    )
+}
+
+/// Why Kubernetes would create no new pod for the member: with `OrderedReady`, it creates none
+/// above a pod that is not Ready (safety B1).
+pub fn ordered_ready_blocker(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
+    let set = &snapshot.objects.stateful_set;
+    let is_ready = |ordinal: &Ordinal| {
+        let pod = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
+        pod.is_some_and(|pod| pod.is_ready && pod.deletion_timestamp.is_none())
+    };
+
+    let unready_below = set
+        .desired_ordinals()
+        .filter(|ordinal| *ordinal < member)
+        .find(|ordinal| !is_ready(ordinal))?;
+    let name = snapshot.pod_name(member);
+    let unready_below = snapshot.pod_name(unready_below);
+    (set.pod_management == PodManagement::OrderedReady)
+        .then(|| format!("{unready_below} is not Ready, and Kubernetes creates the pod {name} only after it (OrderedReady)"))
+}
+
+fn component_busy_reasons(snapshot: &Snapshot, source: &DonorComponent) -> Vec<String> {
+    let mut reasons = Vec::new();
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let joiners = groups.joiners(snapshot);
+
+    for ordinal in &source.component.ordinals {
+        let name = snapshot.pod_name(*ordinal);
+        let state = galera_state_of(snapshot, *ordinal)
+            .and_then(|galera| galera.status.evs_state.as_deref())
+            .unwrap_or("unknown");
+        if state != "OPERATIONAL" {
+            reasons.push(format!(
+                "membership is being negotiated (wsrep_evs_state {state} on {name})"
+            ));
+        }
+    }
+
+    reasons.extend(donor_ordinals(snapshot).iter().map(|ordinal| {
+        format!(
+            "{} is the donor of another member",
+            snapshot.pod_name(*ordinal)
+        )
+    }));
+    reasons.extend(joiners.iter().map(|ordinal| {
+        format!(
+            "{} is already receiving a state transfer",
+            snapshot.pod_name(*ordinal)
+        )
+    }));
+
+    let hanging_member = source
+        .component
+        .other_members
+        .iter()
+        .find_map(|other| match other.kind {
+            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal)
+                if !joiners.contains(&ordinal) =>
+            {
+                Some(ordinal)
+            }
+            _ => None,
+        });
+    reasons.extend(hanging_member.map(|ordinal| {
+        format!(
+            "the others still count {} as a member",
+            snapshot.pod_name(ordinal)
+        )
+    }));
+
+    reasons
+}

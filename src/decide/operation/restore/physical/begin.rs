@@ -1,0 +1,360 @@
+//! Checks whether the files of a backup can replace those of a cluster.
+
+use uuid::Uuid;
+
+use crate::decide::backup::logs::ReplayBase;
+use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::operation::checks::standby::standby_refusal;
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::route::MemberTraffic;
+use crate::decide::rules::restore as rules;
+use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
+use crate::model::backup::{BackupCreationMethod, BackupDescription};
+use crate::model::fact::{SqlObstacle, Why};
+use crate::model::folders::is_same_path;
+use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::kubernetes::NodeReady;
+use crate::model::names::Ordinal;
+use crate::model::operator::ClusterMode;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+use crate::model::version::Version;
+
+use super::files::{RestorePoint, RestoreVolumes};
+use super::starting::FormerRoles;
+
+/// What the user requests with `restore --method physical`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PhysicalRestoreRequest {
+    pub point: RestorePoint,
+    /// The backup, as the user has named it.
+    pub backup_argument: String,
+    /// The number of members of a StatefulSet that is scaled to 0.
+    pub members: Option<u32>,
+    /// A random state UUID, which a Galera cluster gets after the restore.
+    pub state_uuid: Uuid,
+}
+
+impl PhysicalRestoreRequest {
+    pub(in crate::decide::operation) fn command_line_flags(&self) -> String {
+        let until = self
+            .point
+            .until
+            .map_or_else(String::new, |until| format!(" --to-time {until}"));
+        let members = self
+            .members
+            .map_or_else(String::new, |members| format!(" --replicas {members}"));
+        format!(
+            " --method physical --from {}{until}{members}",
+            self.backup_argument
+        )
+    }
+}
+
+pub(super) struct PhysicalRestoreTarget {
+    pub range: OrdinalRange,
+    pub volumes: RestoreVolumes,
+    pub roles: FormerRoles,
+    pub accounts_source: Option<Ordinal>,
+}
+
+pub(super) fn examine_restore_target(
+    request: &PhysicalRestoreRequest,
+    snapshot: &Snapshot,
+    stopped: Option<&ClusterStopRecord>,
+) -> Result<Result<PhysicalRestoreTarget, Refusal>, Why> {
+    let name = &snapshot.target.name;
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let claims: Vec<&str> = snapshot
+        .objects
+        .claims
+        .known()
+        .map_err(Clone::clone)?
+        .iter()
+        .map(|claim| claim.name.as_str())
+        .collect();
+
+    let mut unknown_reasons = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.server.known().err());
+    if let Some(why) = unknown_reasons.find(|why| matches!(why, Why::Forbidden(_))) {
+        return Err(why.clone());
+    }
+    if let Some(refusal) = standby_refusal(snapshot) {
+        return Ok(Err(refusal));
+    }
+
+    let examine = || {
+        // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
+        let known_sizes = [
+            Some(current.replicas),
+            stopped.map(|stopped| stopped.original_range.replicas),
+            manager::declared_members(snapshot),
+        ];
+        let range = match (
+            known_sizes
+                .into_iter()
+                .flatten()
+                .find(|members| *members > 0),
+            request.members,
+        ) {
+            (Some(known), Some(given)) if known != given => {
+                return Err(format!("it has {known} members: leave out --replicas"));
+            }
+            (known, given) => current.with_replicas(
+                known
+                    .or(given)
+                    .ok_or("it is scaled to 0: give its number of members with --replicas")?,
+            ),
+        };
+
+        ensure_reachable_or_down(snapshot)?;
+        let RestorePoint { backup, until, .. } = &request.point;
+        until
+            .map(|until| ReplayBase::for_target_time(backup, until, snapshot.taken_at))
+            .transpose()
+            .map_err(|error| error.to_string())?;
+
+        let data_claims = range
+            .ordinals()
+            .map(|ordinal| Ok((ordinal, replaceable_data_claim(snapshot, ordinal, &claims)?)))
+            .collect::<Result<_, String>>()?;
+        let servers = || {
+            range
+                .ordinals()
+                .filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
+        };
+        servers().try_for_each(|(ordinal, server)| {
+            ensure_backup_fits_server(backup, &snapshot.pod_name(ordinal), server)
+        })?;
+
+        let (is_galera, primary) = if stopped.is_some() {
+            (true, None)
+        } else {
+            detect_galera_or_primary(snapshot, range)?
+        };
+        let writable_servers = servers()
+            .filter(|(_, server)| !server.read_only)
+            .map(|(ordinal, _)| ordinal)
+            .collect();
+        let serving_primary =
+            choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
+                .ok()
+                .map(|choice| choice.ordinal);
+        let datadir = snapshot
+            .server_folders(Ordinal(range.start))
+            .swap_remove(0)
+            .path;
+
+        Ok(PhysicalRestoreTarget {
+            range,
+            volumes: RestoreVolumes {
+                stateful_set: name.clone(),
+                restore_id: snapshot.taken_at.strftime("%Y%m%dt%H%M%S").to_string(),
+                datadir,
+                data_claims,
+                member_traffic: MemberTraffic::from_snapshot(snapshot),
+            },
+            roles: FormerRoles {
+                is_galera,
+                state_uuid: request.state_uuid,
+                primary,
+                writable_servers,
+            },
+            accounts_source: serving_primary.or_else(|| {
+                servers()
+                    .find(|(_, server)| server.galera.is_none())
+                    .map(|(ordinal, _)| ordinal)
+            }),
+        })
+    };
+
+    let summary = format!("the files of {name} cannot be replaced by those of this backup");
+    Ok(
+        examine()
+            .map_err(|why| Refusal::new(&rules::NOT_REPLACEABLE, summary).with_evidence([why])),
+    )
+}
+
+/// Fails if no server responds although one may be running. Such a server is not down, and its
+/// accounts and its role would be ignored.
+fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), String> {
+    let may_be_running = |why: &&Why| match why {
+        Why::NoSql { obstacle, .. } => {
+            !matches!(obstacle, SqlObstacle::NoSocket | SqlObstacle::Starting)
+        }
+        why => matches!(why, Why::TimedOut(_)),
+    };
+    let unreachable = snapshot.members.iter().find_map(|(ordinal, member)| {
+        Some((
+            *ordinal,
+            member.server.known().err().filter(may_be_running)?,
+        ))
+    });
+
+    match unreachable.filter(|_| {
+        snapshot
+            .members
+            .values()
+            .all(|member| member.server.known().is_err())
+    }) {
+        Some((ordinal, why)) => Err(format!(
+            "{} may serve clients, but cannot be asked ({why}): correct that, or scale the StatefulSet to 0",
+            snapshot.pod_name(ordinal)
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses if a server has started on a directory other than the replaced one, which was only a
+/// guess if no server ran.
+pub(super) fn wrong_datadir_refusal(
+    snapshot: &Snapshot,
+    replaced_datadir: &str,
+) -> Option<Refusal> {
+    let ordinal = snapshot
+        .members
+        .keys()
+        .find(|ordinal| responding_server(snapshot, **ordinal).is_some())?;
+    let used_datadir = snapshot.server_folders(*ordinal).swap_remove(0).path;
+    (!is_same_path(&used_datadir, replaced_datadir)).then(|| {
+        let summary = format!("the servers use {used_datadir}, but the backup was restored to {replaced_datadir}: give up, and restore it again");
+        Refusal::new(&rules::NOT_REPLACEABLE, summary).suggest_plugin(&format!("operation abort {} --give-up", snapshot.target.name))
+    })
+}
+
+/// The PVC that holds all files of an ordinal, or why its files cannot be replaced.
+fn replaceable_data_claim(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    claims: &[&str],
+) -> Result<String, String> {
+    let claim = snapshot.data_pvc_name(ordinal)?;
+    let pod = snapshot.pod_name(ordinal);
+    if !claims.contains(&claim.as_str()) {
+        return Err(format!("{pod} has no PVC {claim} yet"));
+    }
+
+    let datadir = snapshot.server_folders(ordinal).swap_remove(0).path;
+    let mut folders = responding_server(snapshot, ordinal)
+        .into_iter()
+        .flat_map(|server| &server.folders);
+    if let Some((contents, path)) =
+        folders.find(|(_, path)| !is_same_path(path, &datadir) && !is_same_path(path, "."))
+    {
+        return Err(format!(
+            "{pod} keeps its {contents} in {path}, and not in its data directory"
+        ));
+    }
+
+    let pod_node = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref()?.node.as_ref());
+    let mut nodes = snapshot.objects.nodes.known().into_iter().flatten();
+    match nodes.find(|node| Some(&node.name) == pod_node && node.ready != NodeReady::Yes) {
+        Some(node) => Err(format!(
+            "{pod} is on the node {}, which is NotReady",
+            node.name
+        )),
+        None => Ok(claim),
+    }
+}
+
+fn ensure_backup_fits_server(
+    backup: &BackupDescription,
+    pod: &str,
+    server: &Server,
+) -> Result<(), String> {
+    if server.is_delayed() || server.channels.len() > 1 {
+        return Err(format!(
+            "{pod} is a delayed replica or has several sources: that would not be restored"
+        ));
+    }
+    if server.binlog.is_in_innodb {
+        return Err(format!(
+            "the binary log of {pod} is in InnoDB (binlog_storage_engine), and cannot be replaced: use --method logical"
+        ));
+    }
+
+    let Some(origin) = &backup.origin else {
+        return Ok(());
+    };
+    if let Some(backup_version) = origin
+        .server_version
+        .parse::<Version>()
+        .ok()
+        .filter(|backup_version| backup_version.series() != server.version.series())
+    {
+        return Err(format!(
+            "the backup was made by MariaDB {backup_version}, and {pod} runs {}",
+            server.version
+        ));
+    }
+    if backup.method != BackupCreationMethod::Offline
+        && server.has_case_insensitive_names != (backup.contents.lower_case_table_names != 0)
+    {
+        return Err(format!(
+            "lower_case_table_names differs between the backup and {pod}"
+        ));
+    }
+
+    Ok(())
+}
+
+/// Returns whether this is a Galera cluster and, if it is not, its primary as far as that is known.
+fn detect_galera_or_primary(
+    snapshot: &Snapshot,
+    range: OrdinalRange,
+) -> Result<(bool, Option<Ordinal>), String> {
+    let only_member = (range.replicas == 1).then_some(Ordinal(range.start));
+    match Topology::from_snapshot(snapshot) {
+        Topology::Galera => {
+            let groups = GaleraComponents::from_snapshot(snapshot);
+            let mut others = groups
+                .primary_components()
+                .flat_map(|group| &group.other_members);
+            match others.find(|other| {
+                matches!(
+                    other.kind,
+                    OtherMemberKind::External | OtherMemberKind::Arbitrator
+                )
+            }) {
+                Some(other) => Err(format!(
+                    "the member {} is outside of the StatefulSet, and would keep the old cluster alive",
+                    other.name
+                )),
+                None => Ok((true, None)),
+            }
+        }
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Ok((false, Some(primary))),
+        Topology::Single => Ok((false, only_member)),
+        Topology::Unknown { .. }
+        | Topology::Replication {
+            primary: Primary::Unclear,
+        } => {
+            let has_galera_signs = snapshot.members.is_empty()
+                && !snapshot
+                    .objects
+                    .stateful_set
+                    .layout
+                    .galera_indicators
+                    .is_empty();
+            Ok((
+                manager::declared_mode(snapshot)
+                    .map_or(has_galera_signs, |mode| mode == ClusterMode::Galera),
+                only_member,
+            ))
+        }
+        Topology::Replication { .. } | Topology::Independent => {
+            Err("its servers do not all replicate from one primary in the StatefulSet".to_owned())
+        }
+    }
+}

@@ -1,0 +1,670 @@
+//! `restore --method physical`: the files of a backup replace the data directories of all servers,
+//! which need not run.
+//!
+//! A temporary server verifies the backup while the cluster still serves. Every data directory is
+//! archived before the first one is replaced, so no acknowledged row is lost. The cluster then
+//! begins a new history: a new state UUID, or empty binary logs.
+
+mod begin;
+pub mod files;
+mod starting;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::decide::finding::NextCommand;
+use crate::decide::operation::manager;
+use crate::decide::rules::backup::ARCHIVE_AHEAD;
+use crate::model::disk::{Disk, StateFile};
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::checks::gates::{
+    SHUTDOWN_TIMEOUT, check_external_changes, should_delete_pod, wait_decision,
+};
+use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::galera::trial_start;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::undo::plan_revert;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+
+pub use begin::PhysicalRestoreRequest;
+use files::{PhysicalRestoreAction, RestorePoint, RestoreVolumes};
+use starting::FormerRoles;
+
+/// The last completed step of a physical restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum PhysicalRestorePhase {
+    #[serde(rename = "nothing")]
+    NotStarted,
+    #[serde(rename = "staged")]
+    BackupStaged,
+    #[serde(rename = "reserved")]
+    ArchiveClaimsCreated,
+    #[serde(rename = "read")]
+    StateFilesRead,
+    #[serde(rename = "archived")]
+    DataArchived,
+    #[serde(rename = "replaced")]
+    DataReplaced,
+    /// Servers may have started on the new data.
+    #[serde(rename = "starting")]
+    ServersStarting,
+    EventsEnabled,
+    #[serde(rename = "released")]
+    ClaimsDeleted,
+}
+
+/// What the journal stores about a physical restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PhysicalRestore {
+    pub point: RestorePoint,
+    volumes: RestoreVolumes,
+    roles: FormerRoles,
+    /// The server whose accounts are kept. `None`: no server responded, so that only the files show
+    /// the kind of cluster.
+    #[serde(rename = "accounts")]
+    accounts_source: Option<Ordinal>,
+    #[serde(rename = "reached")]
+    phase: PhysicalRestorePhase,
+    /// How often the data was archived. It is archived again if servers may have run since.
+    #[serde(rename = "archives")]
+    archive_count: u32,
+    /// The server that had every transaction, if that is known.
+    #[serde(rename = "newest")]
+    most_advanced_server: Option<Ordinal>,
+}
+
+impl PhysicalRestore {
+    /// Checks whether a physical restore can begin.
+    ///
+    /// # Errors
+    /// A required fact is not known.
+    pub fn begin(
+        request: &PhysicalRestoreRequest,
+        snapshot: &Snapshot,
+        stopped: Option<&ClusterStopRecord>,
+    ) -> Result<BeginDecision<Self>, Why> {
+        let begin::PhysicalRestoreTarget {
+            range: original_range,
+            volumes,
+            roles,
+            accounts_source,
+        } = match begin::examine_restore_target(request, snapshot, stopped)? {
+            Ok(found) => found,
+            Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        };
+
+        let point = request.point.clone();
+        let most_advanced_server = roles.primary;
+        let restore = Self {
+            point,
+            volumes,
+            roles,
+            accounts_source,
+            phase: PhysicalRestorePhase::NotStarted,
+            archive_count: 0,
+            most_advanced_server,
+        };
+
+        Ok(
+            BeginDecision::from_snapshot(snapshot, restore).map_memo(|memo| match stopped {
+                Some(stopped) => Memo {
+                    original_range,
+                    is_stop_record_current: false,
+                    was_when_scaled_delete: memo.was_when_scaled_delete
+                        || stopped.was_when_scaled_delete,
+                    original_operator_settings: stopped.original_operator_settings.clone(),
+                    ..memo
+                },
+                None => Memo {
+                    original_range,
+                    ..memo
+                },
+            }),
+        )
+    }
+
+    #[must_use]
+    pub const fn is_galera(&self) -> bool {
+        self.roles.is_galera
+    }
+
+    /// Whether the data directories may be partly replaced.
+    #[must_use]
+    pub fn is_incomplete(&self) -> bool {
+        self.archive_count > 0 && self.phase < PhysicalRestorePhase::DataReplaced
+    }
+
+    /// The commands with which the user can restore the old data, or delete it.
+    #[must_use]
+    pub fn follow_up_commands(&self) -> Vec<NextCommand> {
+        let split_words = |line: String| line.split(' ').map(str::to_owned).collect();
+
+        let mut next_commands = Vec::new();
+        if let Some(ordinal) = self.most_advanced_server {
+            next_commands.push(NextCommand::Plugin(split_words(format!(
+                "restore {} --method physical --from {}",
+                self.volumes.stateful_set,
+                self.archive_location(ordinal)
+            ))));
+        }
+        next_commands.push(NextCommand::Kubectl(split_words(format!(
+            "delete pvc {}",
+            self.archive_claims().join(" ")
+        ))));
+        next_commands
+    }
+
+    fn archive_location(&self, ordinal: Ordinal) -> String {
+        format!(
+            "pvc/{}/{}",
+            self.volumes.archive_claim(ordinal),
+            archive_file_name(1)
+        )
+    }
+
+    fn archive_claims(&self) -> Vec<String> {
+        self.volumes
+            .data_claims
+            .keys()
+            .map(|ordinal| self.volumes.archive_claim(*ordinal))
+            .collect()
+    }
+
+    fn file_step(
+        &self,
+        id: &str,
+        description: impl Into<String>,
+        action: PhysicalRestoreAction,
+    ) -> Step {
+        Step::new(
+            id,
+            description,
+            Action::PhysicalRestoreStep {
+                volumes: Box::new(self.volumes.clone()),
+                action,
+            },
+        )
+    }
+
+    /// The steps before the servers are stopped. An abort reverts them.
+    fn preparation_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+        let mut steps = Vec::new();
+        if self.phase < PhysicalRestorePhase::BackupStaged {
+            if self.roles.is_galera
+                && memo.original_range.replicas > 1
+                && !manager::manager_bootstraps(snapshot)
+            {
+                steps.extend(trial_start::trial_step_if_required(
+                    snapshot,
+                    memo,
+                    Ordinal(memo.original_range.start),
+                    std::iter::empty(),
+                ));
+            }
+
+            let RestorePoint {
+                location,
+                backup,
+                until,
+            } = &self.point;
+            let binlog_clause = until.map_or_else(String::new, |until| {
+                format!(", apply the binary logs from {} to {until}", backup.as_of())
+            });
+            let description = format!(
+                "restore {location} to the new PVC {}{binlog_clause}, and check that a server starts on it",
+                self.volumes.staging_claim()
+            );
+            steps.push(self.file_step(
+                "stage the backup",
+                description,
+                PhysicalRestoreAction::StageBackup {
+                    point: Box::new(self.point.clone()),
+                    accounts_source: self.accounts_source,
+                },
+            ));
+        }
+
+        if self.phase < PhysicalRestorePhase::ArchiveClaimsCreated {
+            steps.push(self.file_step(
+                "create PVCs",
+                format!(
+                    "create a PVC for the old data of each server: {}",
+                    self.archive_claims().join(", ")
+                ),
+                PhysicalRestoreAction::CreateArchiveClaims {
+                    is_topology_known: self.roles.is_galera || self.roles.primary.is_some(),
+                },
+            ));
+        }
+
+        if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+            steps.push(Step::retain_pvcs());
+        }
+
+        steps
+    }
+
+    /// The steps that read, archive and replace the data directories.
+    fn replacement_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+        // After a change of the StatefulSet, servers may have run, and clients may have written.
+        let is_current =
+            memo.recovery.generation_when_read == Some(snapshot.objects.stateful_set.generation);
+        let phase = if is_current {
+            self.phase
+        } else {
+            PhysicalRestorePhase::ArchiveClaimsCreated
+        };
+
+        let file = archive_file_name(
+            self.archive_count + u32::from(phase < PhysicalRestorePhase::DataArchived),
+        );
+        let read = Action::ReadDataDirectories {
+            ordinals: memo.original_range.ordinals().collect(),
+        };
+        let replace = PhysicalRestoreAction::ReplaceData {
+            file: file.clone(),
+            state_uuid: self.roles.is_galera.then_some(self.roles.state_uuid),
+        };
+        let description = format!(
+            "replace all databases on every server by those of {} as of {}",
+            self.point.backup.describe_cluster(),
+            self.point.as_of()
+        );
+
+        let steps = [
+            (
+                PhysicalRestorePhase::StateFilesRead,
+                Step::new(
+                    "read the state files",
+                    "read the state files of every server with helper pods",
+                    read,
+                ),
+            ),
+            (
+                PhysicalRestorePhase::DataArchived,
+                self.file_step(
+                    "archive the data",
+                    "archive each data directory on its new PVC",
+                    PhysicalRestoreAction::ArchiveData { file },
+                ),
+            ),
+            (
+                PhysicalRestorePhase::DataReplaced,
+                self.file_step("replace the data", description, replace)
+                    .into_irreversible(),
+            ),
+        ];
+
+        steps
+            .into_iter()
+            .filter(|(phase_after_step, _)| phase < *phase_after_step)
+            .map(|(_, step)| step)
+            .collect()
+    }
+
+    /// The steps that lead from the range `current` to the running cluster.
+    fn start_steps(&self, snapshot: &Snapshot, memo: &Memo, current: OrdinalRange) -> Vec<Step> {
+        let is_kind_known = self.roles.is_galera
+            || self.accounts_source.is_some()
+            || self.phase >= PhysicalRestorePhase::StateFilesRead
+            || manager::declared_mode(snapshot).is_some();
+        if is_kind_known {
+            self.roles.forecast_start_steps(snapshot, memo, current)
+        } else {
+            self.roles
+                .forecast_for_any_topology(snapshot, memo, current)
+        }
+    }
+
+    /// The steps after the servers have started.
+    fn final_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+        let ordinal = self
+            .roles
+            .resolve_primary(snapshot)
+            .unwrap_or(Ordinal(memo.original_range.start));
+        let events = self.file_step(
+            "enable events",
+            "enable the scheduled events of the backup on one server",
+            PhysicalRestoreAction::EnableEvents { ordinal },
+        );
+        let description = format!("delete the PVC {}", self.volumes.staging_claim());
+        let release = self.file_step(
+            "delete the staging PVC",
+            description,
+            PhysicalRestoreAction::DeleteClaims {
+                includes_archives: false,
+            },
+        );
+
+        let steps = [
+            (PhysicalRestorePhase::EventsEnabled, events),
+            (PhysicalRestorePhase::ClaimsDeleted, release),
+        ];
+        steps
+            .into_iter()
+            .filter(|(phase_after_step, _)| self.phase < *phase_after_step)
+            .map(|(_, step)| step)
+            .collect()
+    }
+
+    fn notes(&self, snapshot: &Snapshot) -> Vec<String> {
+        let accounts_note = match self.accounts_source {
+            Some(_) => {
+                "Existing accounts keep their passwords. Accounts and privileges that were removed since the backup return."
+            }
+            None => {
+                "No server responds, so accounts will be as in the backup: the Secrets must have the passwords of that time."
+            }
+        };
+        let binlog_note = "The binary logs begin anew: replicas outside of this StatefulSet must be created again, and --to-time requires a new backup.";
+
+        let mut all_notes = vec![accounts_note.to_owned(), binlog_note.to_owned()];
+        all_notes.extend(binlog_archive_warning(snapshot));
+        all_notes
+    }
+
+    fn record_state_files(&mut self, files: &BTreeMap<Ordinal, Disk>) {
+        self.phase = PhysicalRestorePhase::StateFilesRead;
+        if self.archive_count > 0 {
+            return;
+        }
+
+        if self.accounts_source.is_none() {
+            self.roles.is_galera |= files
+                .values()
+                .any(|disk| disk.grastate != StateFile::Absent);
+            if let Some(disk) = files
+                .values()
+                .max_by_key(|disk| (disk.is_initialised, disk.datadir.len()))
+            {
+                self.volumes.datadir.clone_from(&disk.datadir);
+            }
+        }
+
+        if self.roles.is_galera {
+            self.most_advanced_server = most_advanced_member(files);
+        }
+    }
+}
+
+/// The Galera member with the highest seqno, if all have shut down with one state UUID.
+fn most_advanced_member(files: &BTreeMap<Ordinal, Disk>) -> Option<Ordinal> {
+    let position = |(ordinal, disk): (&Ordinal, &Disk)| {
+        let state = disk
+            .grastate
+            .parsed()
+            .filter(|_| disk.gvwstate == StateFile::Absent)?;
+        Some((state.uuid, state.seqno?, Reverse(*ordinal)))
+    };
+
+    let positions: BTreeSet<(Uuid, u64, Reverse<Ordinal>)> =
+        files.iter().map(position).collect::<Option<_>>()?;
+    let first = positions.first()?;
+    let last = positions.last()?;
+    (first.0 == last.0).then_some(last.2.0)
+}
+
+/// The warning if mariadb-operator archives the binary logs: it skips every number that it has
+/// archived before, without an error.
+fn binlog_archive_warning(snapshot: &Snapshot) -> Option<String> {
+    let archive = manager::binary_log_archive(snapshot)?;
+    Some(format!(
+        "Warning: mariadb-operator does not archive the new binary logs to PointInTimeRecovery {archive}, because their numbers begin \
+         at 1 again. After the restore, begin a new archive as `kubectl mariadb explain {}` shows. --method logical keeps the archive working.",
+        ARCHIVE_AHEAD.code
+    ))
+}
+
+fn archive_file_name(number: u32) -> String {
+    if number == 1 {
+        "data".to_owned()
+    } else {
+        format!("data-{number}")
+    }
+}
+
+/// The steps that stop all servers. Remaining pods are deleted, because under OrderedReady the
+/// controller stops at the first pod that is not Ready (safety B1).
+fn stop_all_servers_steps(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    is_irreversible: bool,
+) -> Vec<Step> {
+    let mut steps = Vec::new();
+    if current.replicas > 0 {
+        let description =
+            "stop all servers: no client can read or write until they have started again";
+        steps.push(Step {
+            is_irreversible,
+            ..Step::change_range(
+                "stop every pod",
+                description,
+                current,
+                current.with_replicas(0),
+            )
+        });
+    }
+
+    let ordinals: Vec<Ordinal> = snapshot
+        .members
+        .iter()
+        .filter(|(_, member)| should_delete_pod(snapshot, member))
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
+    if !ordinals.is_empty() {
+        steps.push(Step {
+            skips_confirmation: true,
+            ..Step::new(
+                "delete the pods",
+                "delete the remaining pods",
+                Action::DeletePods { ordinals },
+            )
+        });
+    }
+
+    steps
+}
+
+impl Procedure for PhysicalRestore {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        if let Some(decision) = check_external_changes(snapshot, memo) {
+            return Ok(decision);
+        }
+
+        if self.phase >= PhysicalRestorePhase::ServersStarting {
+            if let Some(refusal) = begin::wrong_datadir_refusal(snapshot, &self.volumes.datadir) {
+                return Ok(Decision::Refuse(refusal));
+            }
+            return Ok(self
+                .roles
+                .decide_start(snapshot, memo)?
+                .with_steps_appended(self.final_steps(snapshot, memo)));
+        }
+
+        if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?
+            .or_else(|| trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Stop))
+        {
+            return Ok(Decision::Refuse(refusal));
+        }
+        let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        if let Some(refusal) = self
+            .roles
+            .primary_changed_refusal(snapshot)
+            .filter(|_| current.replicas > 0 && self.archive_count == 0)
+        {
+            return Ok(Decision::Refuse(refusal));
+        }
+
+        // A Galera cluster that served does not start again without an election.
+        let steps_until_stopped = [
+            self.preparation_steps(snapshot, memo),
+            stop_all_servers_steps(
+                snapshot,
+                current,
+                self.roles.is_galera && self.accounts_source.is_some(),
+            ),
+        ]
+        .concat();
+        if let Some(pod) = snapshot
+            .members
+            .values()
+            .find_map(|member| member.pod.as_ref())
+            .filter(|_| steps_until_stopped.is_empty())
+        {
+            return Ok(wait_decision(
+                format!("{} is stopping", pod.name),
+                SHUTDOWN_TIMEOUT,
+            ));
+        }
+
+        let steps = [
+            steps_until_stopped,
+            self.replacement_steps(snapshot, memo),
+            self.start_steps(snapshot, memo, current.with_replicas(0)),
+            self.final_steps(snapshot, memo),
+        ]
+        .concat();
+        Ok(Decision::Proceed(Plan {
+            steps,
+            notes: self.notes(snapshot),
+            ..Plan::default()
+        }))
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let message = format!(
+            "{} is running with the data of {}.",
+            snapshot.target.name,
+            self.point.as_of()
+        );
+        OperationSummary {
+            message,
+            next_commands: self.follow_up_commands(),
+        }
+    }
+
+    /// The archives can be deleted, because no data directory has been changed yet.
+    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, begun: &[StartedStep]) -> Decision {
+        let is_restarting = begun
+            .iter()
+            .any(|step| step.action.range_change().is_some())
+            && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
+                == memo.original_range;
+        if let Some(decision) = self
+            .roles
+            .decide_abort_restart(snapshot)
+            .filter(|_| is_restarting)
+        {
+            return decision;
+        }
+
+        let release = self.file_step(
+            "delete the new PVCs",
+            "delete the PVCs that this restore has created",
+            PhysicalRestoreAction::DeleteClaims {
+                includes_archives: true,
+            },
+        );
+        plan_revert(snapshot, memo, begun, false).with_steps_appended(
+            (self.phase < PhysicalRestorePhase::ClaimsDeleted).then_some(release),
+        )
+    }
+
+    /// Tells the user where the old data is.
+    fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
+        if self.archive_count == 0 {
+            return vec![format!(
+                "This restore may have created the PVCs {}, {}.",
+                self.volumes.staging_claim(),
+                self.archive_claims().join(", ")
+            )];
+        }
+
+        let places: Vec<String> = self
+            .volumes
+            .data_claims
+            .keys()
+            .map(|ordinal| self.archive_location(*ordinal))
+            .collect();
+        let old_data_remark = match self.most_advanced_server {
+            Some(newest) => {
+                format!(
+                    "The old data is in {}. You can restore it, or delete the PVCs of all archives.",
+                    self.archive_location(newest)
+                )
+            }
+            None => format!(
+                "The old data is in {} until you delete these PVCs. It is not known which is the newest.",
+                places.join(", ")
+            ),
+        };
+
+        let mut lines = vec![old_data_remark];
+        if self.archive_count > 1 {
+            lines.push(format!(
+        "Servers may have run during the restore: that state is in the files up to {} there.",
+        archive_file_name(self.archive_count)
+    ));
+        }
+        if self.phase >= PhysicalRestorePhase::DataReplaced {
+            lines.extend(binlog_archive_warning(snapshot));
+        }
+        lines
+    }
+
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        if self.phase == PhysicalRestorePhase::DataReplaced && FormerRoles::is_start_step(step) {
+            self.phase = PhysicalRestorePhase::ServersStarting;
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+        match action {
+            Action::ReadDataDirectories { .. }
+                if self.phase < PhysicalRestorePhase::ServersStarting =>
+            {
+                self.record_state_files(&learned.data_directories);
+            }
+            Action::PhysicalRestoreStep { action, .. } => {
+                self.archive_count +=
+                    u32::from(matches!(action, PhysicalRestoreAction::ArchiveData { .. }));
+                self.phase = match action {
+                    PhysicalRestoreAction::StageBackup { .. } => PhysicalRestorePhase::BackupStaged,
+                    PhysicalRestoreAction::CreateArchiveClaims { .. } => {
+                        PhysicalRestorePhase::ArchiveClaimsCreated
+                    }
+                    PhysicalRestoreAction::ArchiveData { .. } => PhysicalRestorePhase::DataArchived,
+                    PhysicalRestoreAction::ReplaceData { .. } => PhysicalRestorePhase::DataReplaced,
+                    PhysicalRestoreAction::EnableEvents { .. } => {
+                        PhysicalRestorePhase::EventsEnabled
+                    }
+                    PhysicalRestoreAction::DeleteClaims { .. } => {
+                        PhysicalRestorePhase::ClaimsDeleted
+                    }
+                };
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! Starts the servers on their new data, in their former roles.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, make_writable_step, responding_server, verify_replicas_follow,
+};
+use crate::decide::operation::checks::gates::{JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::galera::bootstrap_sequence::{
+    bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, second_cluster_refusal,
+    steps_to_repeat_election,
+};
+use crate::decide::operation::galera::recover;
+use crate::decide::operation::galera::single_member::is_single_member;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::procedure::Procedure as _;
+use crate::decide::operation::plan::stop_record::BootstrapNode;
+use crate::decide::operation::plan::{Decision, Refusal, Step};
+use crate::decide::rules::operations::CHANGED_OUTSIDE;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::replica::ReplicationChannel;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+/// The id of the first step that starts servers on the new data.
+const START_STEP_ID: &str = "start on the new data";
+
+/// The roles that the servers had before a physical restore, and get again afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct FormerRoles {
+    pub is_galera: bool,
+    /// A new state UUID, so that no volume with old data can join by IST.
+    pub state_uuid: Uuid,
+    /// The former primary. `None`: it is unknown until the replicas run again.
+    pub primary: Option<Ordinal>,
+    /// The servers that accepted writes before.
+    #[serde(rename = "writable")]
+    pub writable_servers: BTreeSet<Ordinal>,
+}
+
+impl FormerRoles {
+    pub(super) fn is_start_step(step: &Step) -> bool {
+        step.id == START_STEP_ID
+    }
+
+    pub(super) fn resolve_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
+        match Topology::from_snapshot(snapshot) {
+            Topology::Replication {
+                primary: Primary::Pod(primary),
+            } => self.primary.or(Some(primary)),
+            _ => self.primary,
+        }
+    }
+
+    /// The steps that lead from the range `current` to the running cluster.
+    pub(super) fn forecast_start_steps(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        current: OrdinalRange,
+    ) -> Vec<Step> {
+        let steps = if self.is_galera {
+            self.bootstrap_steps(snapshot, memo, current)
+        } else {
+            vec![start_all_servers_step(memo, current)]
+        };
+        [steps, restore_fields_steps(snapshot, memo)].concat()
+    }
+
+    /// Forecasts the start before the state files show whether this is a Galera cluster. The user
+    /// confirms the steps for both cases, so that the restore does not stop halfway for another
+    /// confirmation.
+    pub(super) fn forecast_for_any_topology(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        current: OrdinalRange,
+    ) -> Vec<Step> {
+        let mut steps = self.bootstrap_steps(snapshot, memo, current);
+        for step in &mut steps {
+            step.description = if Self::is_start_step(step) {
+                format!(
+                    "{}; or, if the state files are those of Galera, {}",
+                    start_all_servers_step(memo, current).description,
+                    step.description
+                )
+            } else {
+                format!("only with Galera: {}", step.description)
+            };
+        }
+
+        [steps, restore_fields_steps(snapshot, memo)].concat()
+    }
+
+    fn bootstrap_steps(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        current: OrdinalRange,
+    ) -> Vec<Step> {
+        let bootstrap_node = BootstrapNode {
+            ordinal: Ordinal(memo.original_range.start),
+            state_uuid: self.state_uuid,
+        };
+        let description = format!(
+            "use {} as the bootstrap node, with a new state UUID: other members take an SST",
+            snapshot.pod_name(bootstrap_node.ordinal)
+        );
+
+        let mut steps = Vec::new();
+        if memo.bootstrap_node.is_none() {
+            steps.push(Step::new(
+                START_STEP_ID,
+                description,
+                Action::ElectBootstrapNode { bootstrap_node },
+            ));
+        }
+        steps.extend(bootstrap_sequence_steps(
+            snapshot,
+            &without_state_files(memo),
+            bootstrap_node,
+            current,
+        ));
+        steps
+    }
+
+    /// Decides what to do once the first start step has begun.
+    pub(super) fn decide_start(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        let plan_whole_start = || {
+            Decision::Done.with_steps_appended(self.forecast_start_steps(snapshot, memo, current))
+        };
+
+        if !self.is_galera {
+            return Ok(if current == memo.original_range {
+                self.decide_replication_start(snapshot)
+                    .with_steps_appended(cleanup_steps(snapshot, memo))
+            } else {
+                plan_whole_start()
+            });
+        }
+
+        // The bootstrap pod has ended early, and clients may have written: from then on this is a
+        // recovery (safety A8).
+        if memo.recovery.belongs_to_recovery() {
+            return recover::RecoverProcedure.decide(snapshot, memo);
+        }
+        if let Some(stray) = &memo.second_cluster_step {
+            return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
+        }
+
+        Ok(
+            match memo.bootstrap_node.and_then(|bootstrap_node| {
+                decide_after_bootstrap(
+                    snapshot,
+                    &without_state_files(memo),
+                    bootstrap_node,
+                    current,
+                )
+            }) {
+                Some(decision) => decision,
+                None if memo.has_bootstrapped => {
+                    Decision::Done.with_steps_appended(steps_to_repeat_election(memo, None))
+                }
+                None => plan_whole_start(),
+            },
+        )
+    }
+
+    /// The refusal if another server has become the primary while the backup was staged.
+    pub(super) fn primary_changed_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {
+        let Topology::Replication {
+            primary: Primary::Pod(current_primary),
+        } = Topology::from_snapshot(snapshot)
+        else {
+            return None;
+        };
+
+        let summary = format!(
+            "{} has become the primary during this restore: abort it, and run it again",
+            snapshot.pod_name(current_primary)
+        );
+        (self.primary? != current_primary).then(|| {
+            Refusal::new(&CHANGED_OUTSIDE, summary)
+                .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+        })
+    }
+
+    /// Decides during an abort, while the servers start on their old data. `None`: clients can
+    /// write as before.
+    pub(super) fn decide_abort_restart(&self, snapshot: &Snapshot) -> Option<Decision> {
+        let primary = self
+            .primary
+            .filter(|primary| self.writable_servers.contains(primary))?;
+        let must_wait = responding_server(snapshot, primary).is_none_or(|server| server.read_only)
+            || snapshot
+                .expected_members()
+                .any(|(_, member)| member.server.known().is_err());
+
+        self.role_correction_step(snapshot, primary)
+            .map(|step| Decision::Done.with_steps_appended([step]))
+            .or_else(|| must_wait.then(|| wait_decision("the servers are starting", JOIN_TIMEOUT)))
+    }
+
+    fn decide_replication_start(&self, snapshot: &Snapshot) -> Decision {
+        let Some(primary) = self.resolve_primary(snapshot) else {
+            return wait_decision(
+                "no replica shows yet which server is the primary",
+                JOIN_TIMEOUT,
+            );
+        };
+        if let Some(step) = self.role_correction_step(snapshot, primary) {
+            return Decision::Done.with_steps_appended([Step {
+                skips_confirmation: true,
+                ..step
+            }]);
+        }
+
+        // Clients write again, so replicas may lag.
+        match (ExpectedTopology::Replication {
+            primary,
+            was_writable: true,
+        })
+        .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)
+        {
+            Ok(()) => Decision::Done,
+            Err(why) => wait_decision(why, JOIN_TIMEOUT),
+        }
+    }
+
+    /// The next step that restores a role which a server's configuration does not restore at its
+    /// start.
+    fn role_correction_step(&self, snapshot: &Snapshot, primary: Ordinal) -> Option<Step> {
+        let source =
+            responding_server(snapshot, primary).filter(|server| server.channels.is_empty())?;
+        let replicas = || {
+            snapshot
+                .objects
+                .stateful_set
+                .desired_ordinals()
+                .filter(|ordinal| *ordinal != primary)
+        };
+
+        for (ordinal, replica) in
+            replicas().filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
+        {
+            let pod = snapshot.pod_name(ordinal);
+            let stays_writable =
+                self.writable_servers.contains(&ordinal) && starts_writable(snapshot, ordinal);
+            if !replica.read_only && !stays_writable {
+                let description = format!("make {pod} read-only");
+                return Some(Step::new(
+                    description.clone(),
+                    description,
+                    Action::MakeReadOnly { ordinal },
+                ));
+            }
+
+            let is_idle = |channel: &ReplicationChannel| {
+                channel.is_stopped() && channel.io_error.is_none() && channel.sql_error.is_none()
+            };
+            if replica.channels.iter().all(is_idle)
+                && verify_replicas_follow(snapshot, primary).is_ok()
+            {
+                let description = format!("start replication on {pod}");
+                return Some(Step::new(
+                    description.clone(),
+                    description,
+                    Action::RepointReplicas {
+                        ordinals: vec![ordinal],
+                        source: primary,
+                    },
+                ));
+            }
+        }
+
+        let do_all_replicate = replicas().all(|ordinal| {
+            responding_server(snapshot, ordinal).is_some()
+                && verify_replicas_follow(snapshot, primary).is_ok()
+        });
+        (source.read_only && do_all_replicate).then(|| make_writable_step(snapshot, primary))
+    }
+}
+
+/// The step that starts all servers of a cluster without Galera.
+fn start_all_servers_step(memo: &Memo, current: OrdinalRange) -> Step {
+    let description =
+        "start all servers, and make the primary writable when all replicas follow it";
+    Step {
+        undo_action: None,
+        ..Step::change_range(START_STEP_ID, description, current, memo.original_range)
+    }
+}
+
+/// The last steps, which restore the fields of the StatefulSet, forecast as they will be once
+/// `whenScaled` is Retain.
+fn restore_fields_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+    if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+        vec![Step::restore_when_scaled()]
+    } else {
+        cleanup_steps(snapshot, memo)
+    }
+}
+
+/// The memo without the state files that were read, because they have been replaced. A single
+/// member keeps them: it still requires their directory.
+fn without_state_files(memo: &Memo) -> Memo {
+    if is_single_member(memo) {
+        memo.clone()
+    } else {
+        Memo {
+            recovery: RecoveryProgress::default(),
+            ..memo.clone()
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Operations that replace the pods one after the other.
+
+pub mod pod_labels;
+pub mod restart;
+pub mod restarted_primary;
+pub mod termination;
+pub mod upgrade;

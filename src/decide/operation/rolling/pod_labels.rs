@@ -1,0 +1,210 @@
+//! Labels that were added to pods, such as `role=primary`. A pod that replaces another one has only
+//! the labels of the template, so a Service that selects an added label would not select it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::errant::primary_of_set;
+use crate::model::kubernetes::{LabelledRole, Pod, RoleLabel};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::checks::expected_topology::POD_RETURN_TIMEOUT;
+use crate::decide::operation::checks::gates::wait_decision;
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Decision, Step};
+
+type LabelMap = BTreeMap<String, String>;
+
+/// The labels that were added to each ordinal's pod, as the journal stores them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct AddedPodLabels(BTreeMap<Ordinal, LabelledPod>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct LabelledPod {
+    /// The uid of the last pod that was seen with these labels.
+    uid: String,
+    labels: LabelMap,
+}
+
+impl AddedPodLabels {
+    #[must_use]
+    pub fn from_snapshot(snapshot: &Snapshot) -> Self {
+        let mut labels = Self::default();
+        labels.update(snapshot);
+        labels
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Updates the stored labels after a change such as a switchover. Labels that a new pod still
+    /// lacks are kept.
+    pub fn update(&mut self, snapshot: &Snapshot) {
+        for ordinal in snapshot.members.keys() {
+            let Some(pod) = running_pod(snapshot, *ordinal) else {
+                continue;
+            };
+            if !self.missing_labels(snapshot, *ordinal).is_empty() {
+                continue;
+            }
+
+            let uid = pod.uid.clone();
+            let labels = added_labels(snapshot, pod);
+            if labels.is_empty() {
+                self.0.remove(ordinal);
+            } else {
+                self.0.insert(*ordinal, LabelledPod { uid, labels });
+            }
+        }
+    }
+
+    /// The labelling step that a plan lists after the replacement of a pod.
+    #[must_use]
+    pub fn planned_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
+        let labels = labels_matching_role(snapshot, ordinal, &self.0.get(&ordinal)?.labels);
+        label_step(snapshot, ordinal, labels)
+    }
+
+    /// One step for each new pod that lacks its labels.
+    #[must_use]
+    pub fn correction_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let step = |ordinal: &Ordinal| {
+            label_step(snapshot, *ordinal, self.missing_labels(snapshot, *ordinal))
+        };
+        self.0.keys().filter_map(step).collect()
+    }
+
+    /// What an abort has to do or wait for before the labels are restored. `None`: nothing.
+    #[must_use]
+    pub fn plan_abort(&self, snapshot: &Snapshot) -> Option<Decision> {
+        if let Some(step) = self.correction_steps(snapshot).into_iter().next() {
+            return Some(Decision::Done.with_steps_appended([step]));
+        }
+
+        let pod = snapshot.pod_name(self.ordinal_awaiting_pod(snapshot)?);
+        Some(wait_decision(
+            format!("{pod} has no new pod yet that could get its labels"),
+            POD_RETURN_TIMEOUT,
+        ))
+    }
+
+    /// The warning if the command ends before every new pod has its labels.
+    #[must_use]
+    pub fn missing_labels_warning(&self, snapshot: &Snapshot) -> Option<String> {
+        let is_unlabelled = |ordinal: &Ordinal| !self.missing_labels(snapshot, *ordinal).is_empty();
+        let unlabelled = self.0.keys().copied().find(is_unlabelled);
+        let ordinal = unlabelled.or_else(|| self.ordinal_awaiting_pod(snapshot))?;
+
+        let pod = snapshot.pod_name(ordinal);
+        let labels = format_labels(&self.0[&ordinal].labels);
+        Some(format!(
+            "the new pod {pod} lacks {labels} until `operation resume` adds that"
+        ))
+    }
+
+    fn ordinal_awaiting_pod(&self, snapshot: &Snapshot) -> Option<Ordinal> {
+        let set = &snapshot.objects.stateful_set;
+        let mut ordinals = self.0.keys().copied();
+        ordinals.find(|ordinal| {
+            set.includes_ordinal(*ordinal) && running_pod(snapshot, *ordinal).is_none()
+        })
+    }
+
+    /// The labels that an ordinal's pod lacks because it is a new pod. A value that another client
+    /// has set on it is kept.
+    fn missing_labels(&self, snapshot: &Snapshot, ordinal: Ordinal) -> LabelMap {
+        let template = &snapshot.objects.stateful_set.layout.pod_labels;
+        let stored_and_running = self.0.get(&ordinal).zip(running_pod(snapshot, ordinal));
+        let Some((stored, pod)) = stored_and_running.filter(|(stored, pod)| stored.uid != pod.uid)
+        else {
+            return LabelMap::new();
+        };
+
+        let mut labels = labels_matching_role(snapshot, ordinal, &stored.labels);
+        labels.retain(|key, value| {
+            let current_value = pod.labels.get(key);
+            current_value != Some(value)
+                && (current_value.is_none() || current_value == template.get(key))
+        });
+        labels
+    }
+}
+
+fn running_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
+    let pod = snapshot.members.get(&ordinal)?.pod.as_ref();
+    pod.filter(|pod| pod.deletion_timestamp.is_none())
+}
+
+/// The labels of a pod that do not come from the template, and that name a role or are selected by
+/// a Service. mariadb-operator labels its pods itself.
+fn added_labels(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
+    if manager::manager_sets_labels(snapshot) {
+        return LabelMap::new();
+    }
+
+    let template = &snapshot.objects.stateful_set.layout.pod_labels;
+    let mut labels = pod.labels.clone();
+    labels.retain(|key, value| {
+        let mut services = snapshot.objects.services.known().into_iter().flatten();
+        if RoleLabel::from_label(key, value).is_some() {
+            template.get(key) != Some(value)
+        } else {
+            !template.contains_key(key)
+                && services.any(|service| service.selector.get(key) == Some(value))
+        }
+    });
+    labels
+}
+
+/// Returns `labels` without any role label that contradicts the server's role.
+fn labels_matching_role(snapshot: &Snapshot, ordinal: Ordinal, labels: &LabelMap) -> LabelMap {
+    let primary = primary_of_set(snapshot);
+    let mut labels = labels.clone();
+    labels.retain(
+        |key, value| match (RoleLabel::from_label(key, value), primary) {
+            (Some(label), Some(primary)) => {
+                (label.role == LabelledRole::Primary) == (primary == ordinal)
+            }
+            _ => true,
+        },
+    );
+    labels
+}
+
+fn label_step(snapshot: &Snapshot, ordinal: Ordinal, labels: LabelMap) -> Option<Step> {
+    if labels.is_empty() {
+        return None;
+    }
+
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
+        "label the new pod {pod} with {}, like the old one",
+        format_labels(&labels)
+    );
+    let step = Step::new(
+        format!("label {pod}"),
+        description,
+        Action::AddPodLabels { ordinal, labels },
+    );
+    Some(Step {
+        skips_confirmation: true,
+        ..step
+    })
+}
+
+fn format_labels(labels: &LabelMap) -> String {
+    let pairs: Vec<String> = labels
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect();
+    pairs.join(",")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,527 @@
+//! `restart`: evicts one pod after the other, with the same checks as an upgrade but without
+//! changing the template (safety B9).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::exit::{ServerAvailability, server_availability};
+use crate::decide::rules::operations as rules;
+use crate::model::disruption::DisruptionBudget;
+use crate::model::fact::Why;
+use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+use super::pod_labels::AddedPodLabels;
+use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
+use super::termination::apply_grace_period_check;
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure, responding_server,
+};
+use crate::decide::operation::checks::gates::{
+    check_external_changes, refuse_if_bootstrapped_alone, wait_decision,
+};
+use crate::decide::operation::checks::writable_replicas;
+use crate::decide::operation::manager::settings::{
+    is_operator_unreadable, wait_for_operator_object,
+};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+
+/// The state of a restart that cannot be read from the cluster.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestartProcedure {
+    /// The uid of each pod that is to be replaced.
+    #[serde(rename = "pods")]
+    pub old_pod_uids: BTreeMap<Ordinal, String>,
+    /// The pod that the user named. `None`: all pods are restarted.
+    #[serde(rename = "only")]
+    pub named_pod: Option<Ordinal>,
+    #[serde(rename = "formation")]
+    pub topology: ExpectedTopology,
+    /// The only server, if it accepted writes when the operation began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single_writer: Option<Ordinal>,
+    #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
+    #[serde(rename = "labels")]
+    pub added_labels: AddedPodLabels,
+}
+
+impl RestartProcedure {
+    fn writable_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
+        RestartedPrimary::from_topology(snapshot, self.topology, self.single_writer)
+    }
+
+    /// The primary, once its old pod is being deleted. If it is read-only before that, another
+    /// client has made it so, perhaps for a switchover.
+    fn restarted_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
+        let primary = self.writable_primary(snapshot)?;
+        let old_uid = self.old_pod_uids.get(&primary.0)?;
+        let pod = snapshot
+            .members
+            .get(&primary.0)
+            .and_then(|member| member.pod.as_ref());
+
+        pod.is_none_or(|pod| pod.uid != *old_uid || pod.deletion_timestamp.is_some())
+            .then_some(primary)
+    }
+
+    /// The steps that restore the labels and the write access that the replaced pods had.
+    fn correction_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let mut steps = self.added_labels.correction_steps(snapshot);
+        steps.extend(
+            self.restarted_primary(snapshot)
+                .and_then(|primary| primary.correction_step(snapshot)),
+        );
+        steps
+    }
+}
+
+/// Decides whether a restart begins. `named_pod` is the pod that the user named, if any.
+pub fn begin_restart(
+    named_pod: Option<Ordinal>,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<RestartProcedure>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    if let Some(ordinal) = named_pod.filter(|ordinal| !set.includes_ordinal(*ordinal)) {
+        let summary = format!(
+            "{} is not a pod of {}",
+            snapshot.pod_name(ordinal),
+            set.name
+        );
+        let refusal = Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, summary)
+            .with_evidence([format!("spec.replicas: {}", set.replicas)]);
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let is_requested = |ordinal: &Ordinal| named_pod.is_none_or(|named_pod| named_pod == *ordinal);
+    let old_pod_uids: BTreeMap<Ordinal, String> = snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| is_requested(ordinal))
+        .filter_map(|(ordinal, member)| Some((ordinal, member.pod.as_ref()?.uid.clone())))
+        .collect();
+    if old_pod_uids.is_empty() {
+        let subject =
+            named_pod.map_or_else(|| set.name.clone(), |ordinal| snapshot.pod_name(ordinal));
+        return Ok(BeginDecision::NothingToDo(format!(
+            "{subject} has no pod that could be restarted"
+        )));
+    }
+
+    let broken_pods = pods_to_repair(snapshot, &old_pod_uids, named_pod);
+    let topology = match topology_with_primary_down(snapshot, &broken_pods) {
+        Some(topology) => topology,
+        None => match ExpectedTopology::from_snapshot(snapshot, "restart", &broken_pods)? {
+            Ok(topology) => topology,
+            Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        },
+    };
+    if let Err(why) = verify_healthy_for_restart(topology, snapshot, &broken_pods) {
+        let summary = format!("{} is not healthy, so no pod of it is restarted", set.name);
+        let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
+            .into_transient()
+            .with_evidence([why])
+            .suggest_plugin(&format!("status {}", set.name));
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let pending_pods: Vec<Ordinal> = old_pod_uids.keys().copied().collect();
+    if let Some(refusal) =
+        writable_replicas::refuse_if_replica_turns_writable(snapshot, topology, &pending_pods)
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    Ok(BeginDecision::from_snapshot(
+        snapshot,
+        RestartProcedure {
+            old_pod_uids,
+            named_pod,
+            topology,
+            single_writer: single_writable_server(snapshot, topology),
+            added_labels: AddedPodLabels::from_snapshot(snapshot),
+        },
+    ))
+}
+
+/// The refusal if several PodDisruptionBudgets cover a pod of the plan. Kubernetes never evicts
+/// such a pod, whatever the budgets allow.
+#[must_use]
+pub fn refuse_overlapping_budgets(
+    snapshot: &Snapshot,
+    plan: &Plan,
+    budgets: &[DisruptionBudget],
+) -> Option<Refusal> {
+    plan.steps.iter().find_map(|step| {
+        let Action::EvictPod { ordinal } = step.action else { return None };
+        let pod = snapshot.pod_name(ordinal);
+        let covers = |budget: &&DisruptionBudget| budget.namespace == snapshot.target.namespace && budget.pods.contains(&pod);
+        let covering_budgets: Vec<&str> = budgets.iter().filter(covers).map(|budget| budget.name.as_str()).collect();
+        let summary = format!("{pod} is covered by several PodDisruptionBudgets, and Kubernetes never evicts such a pod");
+        let refusal = Refusal::new(&rules::SEVERAL_BUDGETS, summary).with_evidence([format!("selected by: {}", covering_budgets.join(", "))]);
+        (covering_budgets.len() > 1).then(|| refusal.suggest_kubectl(&format!("get pdb {}", covering_budgets.join(" "))))
+    })
+}
+
+/// The pod that the user named, if its server does not respond or does not start. The restart is
+/// meant to repair it.
+fn pods_to_repair(
+    snapshot: &Snapshot,
+    old_pod_uids: &BTreeMap<Ordinal, String>,
+    named_pod: Option<Ordinal>,
+) -> BTreeSet<Ordinal> {
+    let is_broken = |ordinal: &Ordinal| {
+        let member = &snapshot.members[ordinal];
+        member.server.known().is_err() || permanent_start_failure(snapshot, *ordinal).is_some()
+    };
+
+    old_pod_uids
+        .keys()
+        .copied()
+        .filter(|ordinal| named_pod == Some(*ordinal) && is_broken(ordinal))
+        .collect()
+}
+
+/// The topology of a StatefulSet whose primary or only server is down, so that restarting its pod
+/// interrupts nothing. `None`: the server is running, or its state is unknown.
+fn topology_with_primary_down(
+    snapshot: &Snapshot,
+    broken_pods: &BTreeSet<Ordinal>,
+) -> Option<ExpectedTopology> {
+    let is_down = |ordinal: &&Ordinal| {
+        !matches!(
+            server_availability(snapshot, **ordinal),
+            ServerAvailability::Responding | ServerAvailability::Unknown(_)
+        )
+    };
+    let ordinal = *broken_pods.first().filter(is_down)?;
+
+    match Topology::from_snapshot(snapshot) {
+        Topology::Unknown { .. } => Some(ExpectedTopology::OnlyPod { ordinal }),
+        // All other servers replicate from it, so it was writable.
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if primary == ordinal => Some(ExpectedTopology::Replication {
+            primary,
+            was_writable: true,
+        }),
+        _ => None,
+    }
+}
+
+/// Like [`ExpectedTopology::verify_healthy`], but passes if the primary itself is to be repaired:
+/// the replicas cannot be in sync then.
+fn verify_healthy_for_restart(
+    topology: ExpectedTopology,
+    snapshot: &Snapshot,
+    broken_pods: &BTreeSet<Ordinal>,
+) -> Result<(), String> {
+    let is_primary_broken = topology
+        .primary()
+        .is_some_and(|primary| broken_pods.contains(&primary));
+    if is_primary_broken {
+        Ok(())
+    } else {
+        topology.verify_healthy(snapshot, broken_pods)
+    }
+}
+
+/// Whether the restart is meant to repair the primary itself. There is then no server to compare
+/// the replicas with.
+fn is_repairing_primary(snapshot: &Snapshot, restart: &RestartProcedure) -> bool {
+    restart.named_pod.is_some()
+        && restart.named_pod == restart.topology.primary()
+        && restart
+            .named_pod
+            .and_then(|named_pod| responding_server(snapshot, named_pod))
+            .is_none()
+}
+
+impl Procedure for RestartProcedure {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        decide_restart(snapshot, memo, self)
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let pods = self.named_pod.map_or_else(
+            || format!("Every pod of {}", snapshot.target.name),
+            |ordinal| snapshot.pod_name(ordinal),
+        );
+        OperationSummary::new(format!(
+            "{pods} was restarted, and all members are healthy."
+        ))
+    }
+
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        _default_summary: OperationSummary,
+    ) -> OperationSummary {
+        OperationSummary::new(format!(
+            "The restart of {} was ended. Pods that have restarted stay as they are.",
+            snapshot.target.name
+        ))
+    }
+
+    /// Restarts are not reverted, but the replaced pods get their labels and write access back
+    /// (safety E5).
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        _started_steps: &[StartedStep],
+    ) -> Decision {
+        self.added_labels
+            .plan_abort(snapshot)
+            .or_else(|| self.restarted_primary(snapshot)?.plan_abort(snapshot))
+            .unwrap_or(Decision::Done)
+    }
+
+    fn steps_to_restore_writes(
+        &self,
+        snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> Vec<Step> {
+        self.correction_steps(snapshot)
+    }
+
+    fn blocked_writes_warning(
+        &self,
+        snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> Option<String> {
+        let primary = self.restarted_primary(snapshot);
+        primary
+            .and_then(|primary| primary.read_only_warning(snapshot))
+            .or_else(|| self.added_labels.missing_labels_warning(snapshot))
+    }
+
+    fn interrupts_writes(&self) -> bool {
+        self.topology.primary().is_some()
+            || self.single_writer.is_some()
+            || !self.added_labels.is_empty()
+    }
+
+    fn record_observations(&mut self, snapshot: &Snapshot) {
+        self.added_labels.update(snapshot);
+    }
+
+    fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
+        still_read_only_note(snapshot, self.topology)
+            .into_iter()
+            .collect()
+    }
+
+    fn verify_two_checks(
+        &self,
+        next_pod: &Snapshot,
+        second: &Snapshot,
+        _is_aborting: bool,
+    ) -> Result<(), String> {
+        // Replicas may be unable to catch up until the primary has its label.
+        if is_repairing_primary(second, self) || !self.correction_steps(second).is_empty() {
+            Ok(())
+        } else {
+            self.topology.verify_two_checks(next_pod, second)
+        }
+    }
+
+    fn measures_pod_termination(&self) -> bool {
+        true
+    }
+
+    fn target_ordinal(&self) -> Option<Ordinal> {
+        self.named_pod
+    }
+
+    fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
+        vec![PreflightQuery::DisruptionBudgets]
+    }
+
+    fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
+        if let Action::OperatorSwitchover { to } = action {
+            self.topology = ExpectedTopology::Replication {
+                primary: *to,
+                was_writable: true,
+            };
+        }
+    }
+}
+
+fn decide_restart(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    restart: &RestartProcedure,
+) -> Result<Decision, Why> {
+    if is_operator_unreadable(snapshot) {
+        return Ok(wait_for_operator_object());
+    }
+    if let Some(decision) = check_external_changes(snapshot, memo) {
+        return Ok(decision);
+    }
+
+    let pending_pods = pods_to_restart(snapshot, restart);
+    let broken_pods = pods_to_repair(
+        snapshot,
+        &pending_pods
+            .iter()
+            .map(|ordinal| (*ordinal, String::new()))
+            .collect(),
+        restart.named_pod,
+    );
+    let is_restarted = |ordinal: &Ordinal| {
+        restart.old_pod_uids.contains_key(ordinal) && !pending_pods.contains(ordinal)
+    };
+
+    if let Some(refusal) = refuse_if_bootstrapped_alone(snapshot, is_restarted) {
+        return Ok(Decision::Refuse(refusal));
+    }
+    let correction = restart.correction_steps(snapshot).into_iter().next();
+    if let Some(step) =
+        correction.or_else(|| restart.topology.correction_step(snapshot, is_restarted))
+    {
+        return Ok(Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }));
+    }
+
+    if let Err(why) = verify_healthy_for_restart(restart.topology, snapshot, &broken_pods) {
+        return Ok(wait_decision(why, POD_RETURN_TIMEOUT));
+    }
+    let Some(next_pod) = pending_pods.first() else {
+        return Ok(Decision::Done);
+    };
+    if let Some(why) = restart
+        .topology
+        .reason_not_to_stop(snapshot, *next_pod)
+        .filter(|_| !broken_pods.contains(next_pod))
+    {
+        return Ok(wait_decision(why, POD_RETURN_TIMEOUT));
+    }
+
+    let mut steps = Vec::new();
+    let mut topology = restart.topology;
+    let mut remaining_pods = pending_pods.clone();
+    for ordinal in &pending_pods {
+        if let Some((new_topology, step)) =
+            topology.operator_switchover_before_stop(snapshot, *ordinal, &remaining_pods)
+        {
+            steps.push(step);
+            topology = new_topology;
+        }
+        remaining_pods.retain(|other| other != ordinal);
+        steps.push(restart_pod_step(
+            snapshot,
+            *ordinal,
+            restart,
+            broken_pods.contains(ordinal),
+        ));
+        steps.extend(restart.added_labels.planned_step(snapshot, *ordinal));
+        let primary = restart
+            .writable_primary(snapshot)
+            .filter(|primary| primary.0 == *ordinal);
+        steps.extend(primary.map(|primary| primary.planned_step(snapshot)));
+    }
+
+    let notes = restart
+        .topology
+        .operator_switchover_warning(snapshot, &pending_pods)
+        .into_iter()
+        .chain(writable_replicas::writable_replicas_note(
+            snapshot,
+            restart.topology,
+        ))
+        .collect();
+    Ok(apply_grace_period_check(
+        snapshot,
+        memo,
+        Decision::Proceed(Plan {
+            steps,
+            notes,
+            ..Plan::default()
+        }),
+        &pending_pods,
+    ))
+}
+
+/// The pods that were not replaced yet: the highest ordinal first, and the primary last.
+fn pods_to_restart(snapshot: &Snapshot, restart: &RestartProcedure) -> Vec<Ordinal> {
+    let is_old_pod = |(ordinal, uid): &(&Ordinal, &String)| {
+        let pod: Option<&Pod> = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
+        pod.is_some_and(|pod| pod.uid == **uid)
+    };
+
+    let mut pending_pods: Vec<Ordinal> = restart
+        .old_pod_uids
+        .iter()
+        .filter(is_old_pod)
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
+
+    pending_pods.sort_by_key(|ordinal| {
+        (
+            restart.topology.primary() == Some(*ordinal),
+            std::cmp::Reverse(*ordinal),
+        )
+    });
+    pending_pods
+}
+
+fn restart_pod_step(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    restart: &RestartProcedure,
+    is_broken: bool,
+) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let wait_condition = match restart.topology {
+        ExpectedTopology::Galera { .. } => {
+            "until it is Synced again in one primary component with all others"
+        }
+        ExpectedTopology::Replication { primary, .. } if primary == ordinal => {
+            "until it serves clients again; it is the primary, so no client can write until then"
+        }
+        ExpectedTopology::Replication { .. } | ExpectedTopology::ExternalPrimary => {
+            "until it replicates from the primary again and has caught up"
+        }
+        ExpectedTopology::SingleServer => {
+            "until its server responds again; there is no other one for clients until then"
+        }
+        ExpectedTopology::OnlyPod { .. } => "until its server responds again",
+    };
+
+    let id = format!("restart {pod}");
+    if is_broken {
+        let description =
+            format!("delete {pod}, whose server does not work, and wait {wait_condition}");
+        return Step::new(
+            id,
+            description,
+            Action::DeletePods {
+                ordinals: vec![ordinal],
+            },
+        );
+    }
+    Step::new(
+        id,
+        format!("evict {pod}, and wait {wait_condition}"),
+        Action::EvictPod { ordinal },
+    )
+}

@@ -1,0 +1,206 @@
+//! A primary that `restart` or `upgrade` replaces. Its configuration may start it read-only, and
+//! the operation then makes it writable again, however it ends (safety E5).
+
+use crate::decide::errant::primary_of_set;
+use crate::decide::verdict::lost_by_primary;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::all_chains_end_in;
+
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, POD_RETURN_TIMEOUT, responding_server,
+};
+use crate::decide::operation::checks::gates::wait_decision;
+use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Decision, Step};
+
+/// The server that accepted the writes when the operation began.
+#[derive(Clone, Copy, Debug)]
+pub struct RestartedPrimary(pub Ordinal);
+
+impl RestartedPrimary {
+    /// The primary to keep writable. `None`: no server accepted writes, or mariadb-operator makes
+    /// it writable.
+    pub fn from_topology(
+        snapshot: &Snapshot,
+        topology: ExpectedTopology,
+        single_writer: Option<Ordinal>,
+    ) -> Option<Self> {
+        let ordinal = match topology {
+            ExpectedTopology::Replication {
+                primary,
+                was_writable,
+            } => was_writable.then_some(primary),
+            _ => single_writer,
+        };
+        ordinal
+            .filter(|_| !manager::manager_sets_roles(snapshot))
+            .map(Self)
+    }
+
+    /// The step that a plan lists to make the primary writable. It is always listed: the next pod's
+    /// configuration may come from a ConfigMap that has changed, so the running pod does not show
+    /// whether the step is needed.
+    pub fn planned_step(self, snapshot: &Snapshot) -> Step {
+        let pod = snapshot.pod_name(self.0);
+        let step = Step::new(
+            format!("open {pod}"),
+            format!("make {pod} writable again if it starts read-only"),
+            Action::MakeWritable { ordinal: self.0 },
+        );
+        Step {
+            skips_confirmation: true,
+            ..step
+        }
+    }
+
+    /// The step that makes the server writable, if it is back, is read-only, and is still the
+    /// primary.
+    pub fn correction_step(self, snapshot: &Snapshot) -> Option<Step> {
+        let is_read_only =
+            responding_server(snapshot, self.0).is_some_and(|server| server.read_only);
+        (is_read_only
+            && !self.is_stopping(snapshot)
+            && self.reason_to_stay_read_only(snapshot).is_none())
+        .then(|| self.planned_step(snapshot))
+    }
+
+    /// What an abort has to do or wait for before the primary is writable again. `None`: nothing.
+    pub fn plan_abort(self, snapshot: &Snapshot) -> Option<Decision> {
+        if self.is_starting(snapshot) && self.other_writable_server(snapshot).is_none() {
+            let why = format!("the primary {} is restarting", snapshot.pod_name(self.0));
+            return Some(wait_decision(why, POD_RETURN_TIMEOUT));
+        }
+        self.correction_step(snapshot)
+            .map(|step| Decision::Done.with_steps_appended([step]))
+    }
+
+    /// The warning if the command ends before the server was seen to be writable.
+    pub fn read_only_warning(self, snapshot: &Snapshot) -> Option<String> {
+        let pod = snapshot.pod_name(self.0);
+        if self.is_starting(snapshot) {
+            return Some(format!(
+                "the primary {pod} is not back yet; if it starts read-only, `operation resume` makes it writable"
+            ));
+        }
+
+        responding_server(snapshot, self.0).filter(|server| server.read_only)?;
+        Some(match self.reason_to_stay_read_only(snapshot) {
+            Some(obstacle) => format!("{pod} stays read-only, because {obstacle}"),
+            None => format!("{pod} is read-only until `operation resume` makes it writable"),
+        })
+    }
+
+    fn is_stopping(self, snapshot: &Snapshot) -> bool {
+        let pod = snapshot
+            .members
+            .get(&self.0)
+            .and_then(|member| member.pod.as_ref());
+        pod.is_some_and(|pod| pod.deletion_timestamp.is_some())
+    }
+
+    fn is_starting(self, snapshot: &Snapshot) -> bool {
+        self.is_stopping(snapshot) || responding_server(snapshot, self.0).is_none()
+    }
+
+    /// Why the server must not be made writable. Replicas that have not reconnected yet are no
+    /// reason: that takes up to `MASTER_CONNECT_RETRY`, 60 s by default.
+    fn reason_to_stay_read_only(self, snapshot: &Snapshot) -> Option<String> {
+        let has_source =
+            responding_server(snapshot, self.0).is_some_and(|server| !server.channels.is_empty());
+        let is_primary = snapshot.members.len() == 1
+            || (primary_of_set(snapshot) == Some(self.0) && all_chains_end_in(snapshot, self.0));
+
+        if let Some(other_writer) = self.other_writable_server(snapshot) {
+            Some(format!(
+                "{} accepts writes",
+                snapshot.pod_name(other_writer)
+            ))
+        } else if has_source || !is_primary {
+            Some("it may not be the primary any more".to_owned())
+        } else {
+            let (replica, gtids) = lost_by_primary(snapshot, self.0).into_iter().next()?;
+            Some(format!(
+                "it has lost {gtids}, which {} has",
+                snapshot.pod_name(replica)
+            ))
+        }
+    }
+
+    /// Another writable server, except a replica that is writable by its configuration.
+    fn other_writable_server(self, snapshot: &Snapshot) -> Option<Ordinal> {
+        snapshot.members.keys().copied().find(|other| {
+            *other != self.0
+                && responding_server(snapshot, *other).is_some_and(|server| {
+                    !server.read_only
+                        && (server.channels.is_empty() || !starts_writable(snapshot, *other))
+                })
+        })
+    }
+}
+
+/// The only server of a StatefulSet, unless it is known to be read-only.
+pub fn single_writable_server(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<Ordinal> {
+    let set = &snapshot.objects.stateful_set;
+    let ordinal = Ordinal(set.start_ordinal);
+    let is_single = set.replicas == 1
+        && matches!(
+            topology,
+            ExpectedTopology::SingleServer | ExpectedTopology::OnlyPod { .. }
+        );
+
+    (is_single && responding_server(snapshot, ordinal).is_none_or(|server| !server.read_only))
+        .then_some(ordinal)
+}
+
+/// The step that makes a restarted replica read-only, if a start script has made it writable
+/// against its own options.
+pub fn read_only_replica_step(
+    snapshot: &Snapshot,
+    topology: ExpectedTopology,
+    is_restarted: impl Fn(&Ordinal) -> bool,
+) -> Option<Step> {
+    let primary = topology
+        .primary()
+        .filter(|_| !manager::manager_sets_roles(snapshot))?;
+    responding_server(snapshot, primary).filter(|server| !server.read_only)?;
+    let ordinal = snapshot.members.keys().copied().find(|ordinal| {
+        *ordinal != primary
+            && is_restarted(ordinal)
+            && !starts_writable(snapshot, *ordinal)
+            && responding_server(snapshot, *ordinal)
+                .is_some_and(|server| !server.read_only && !server.channels.is_empty())
+    })?;
+
+    let pod = snapshot.pod_name(ordinal);
+    let step = Step::new(
+        format!("close {pod}"),
+        format!("make {pod} read-only: it is a replica, but has started writable"),
+        Action::MakeReadOnly { ordinal },
+    );
+    Some(Step {
+        skips_confirmation: true,
+        ..step
+    })
+}
+
+/// The final remark about a primary that was already read-only before the operation. That may be
+/// intended, for example during a migration, so it is not changed.
+pub fn still_read_only_note(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<String> {
+    let ordinal = match topology {
+        ExpectedTopology::Replication { primary, .. } => primary,
+        ExpectedTopology::SingleServer => Ordinal(snapshot.objects.stateful_set.start_ordinal),
+        _ => return None,
+    };
+    responding_server(snapshot, ordinal)
+        .filter(|server| server.read_only && !manager::manager_sets_roles(snapshot))?;
+
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    Some(format!(
+        "{pod} is read-only, as it was before, so no server accepts writes. To change that, run \
+         `kubectl mariadb sql {name} --on {pod} --write --execute 'SET GLOBAL read_only = OFF'`."
+    ))
+}

@@ -1,0 +1,237 @@
+//! Measures how long pods take to stop. A server that still runs when its pod's grace period ends
+//! is killed and has to recover; a Galera member also loses its position. So the first pods show
+//! whether the next ones may be stopped.
+
+mod pod_termination;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::rules::operations as rules;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Refusal};
+
+pub use pod_termination::PodTermination;
+
+/// Records what a snapshot shows about pods that are being deleted. Returns whether anything has
+/// changed.
+pub fn record_terminations(
+    terminations: &mut BTreeMap<Ordinal, PodTermination>,
+    snapshot: &Snapshot,
+) -> bool {
+    let before = terminations.clone();
+
+    for (ordinal, member) in &snapshot.members {
+        let Some(pod) = member
+            .pod
+            .as_ref()
+            .filter(|pod| pod.deletion_timestamp.is_some())
+        else {
+            continue;
+        };
+        if terminations
+            .get(ordinal)
+            .is_none_or(|termination| termination.uid != pod.uid)
+            && let Some(new_termination) = PodTermination::new(snapshot, member)
+        {
+            terminations.insert(*ordinal, new_termination);
+        }
+        if let Some(termination) = terminations
+            .get_mut(ordinal)
+            .filter(|termination| termination.uid == pod.uid)
+        {
+            termination.update_from_snapshot(snapshot, member, pod);
+        }
+    }
+
+    for (ordinal, termination) in terminations
+        .iter_mut()
+        .filter(|(_, termination)| termination.timing.is_none())
+    {
+        let current_pod = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
+        if current_pod.is_none_or(|pod| pod.uid != termination.uid) {
+            termination.record_removal(current_pod, snapshot.taken_at);
+        }
+    }
+
+    *terminations != before
+}
+
+/// Marks exceeded grace periods as known to the user. A user who resumes the operation has seen the
+/// refusal, or reads it in the plan.
+pub fn acknowledge_killed_pods(memo: &mut Memo) {
+    for termination in memo.pod_terminations.values_mut() {
+        termination.is_acknowledged |= termination.has_exceeded_grace_period();
+    }
+}
+
+/// Returns `decision`, or a refusal if it would stop another pod although one was killed at the end
+/// of its grace period and the user does not know that yet. `pending_pods` are the pods still to be
+/// stopped, the next one first.
+pub fn apply_grace_period_check(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    decision: Decision,
+    pending_pods: &[Ordinal],
+) -> Decision {
+    let Decision::Proceed(mut plan) = decision else {
+        return decision;
+    };
+
+    let unacknowledged = memo.pod_terminations.values().find(|termination| {
+        termination.has_exceeded_grace_period() && !termination.is_acknowledged
+    });
+    if let (Some(termination), Some(next)) = (unacknowledged, pending_pods.first())
+        && plan
+            .steps
+            .first()
+            .is_some_and(|step| leads_to_pod_stop(&step.action))
+    {
+        return Decision::Refuse(exceeded_grace_refusal(snapshot, termination, *next));
+    }
+
+    plan.notes
+        .extend(grace_period_note(snapshot, memo, pending_pods));
+    Decision::Proceed(plan)
+}
+
+/// Whether an action stops a pod, or moves clients because a pod is about to be stopped.
+const fn leads_to_pod_stop(action: &Action) -> bool {
+    match action {
+        Action::SetRollout { from, to, .. } => to.partition < from.partition,
+        Action::EvictPod { .. } | Action::DeletePods { .. } | Action::OperatorSwitchover { .. } => {
+            true
+        }
+        _ => false,
+    }
+}
+
+fn exceeded_grace_refusal(
+    snapshot: &Snapshot,
+    termination: &PodTermination,
+    next: Ordinal,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    let pod = &termination.pod;
+    let summary = format!(
+        "{pod} {}, so {} is not stopped yet",
+        termination.describe_overrun(),
+        snapshot.pod_name(next)
+    );
+
+    let exit_evidence = termination.server_exit.as_ref().map_or_else(
+        || format!("how the server of {pod} ended: not seen; Kubernetes kills it when the grace period ends"),
+        |end| format!("exit code of the server of {pod}: {} (SIGKILL)", end.exit_code),
+    );
+    let field_evidence = format!("set in: {}", manager::grace_period_field(snapshot));
+    let duration_evidence = termination
+        .timing
+        .map(|gone| format!("time until it had stopped: {} s", gone.duration_seconds));
+
+    Refusal::new(&rules::GRACE_PERIOD_EXCEEDED, summary)
+        .with_evidence([
+            format!(
+                "terminationGracePeriodSeconds of {pod}: {}",
+                termination.grace_seconds
+            ),
+            field_evidence,
+        ])
+        .with_evidence(duration_evidence)
+        .with_evidence([exit_evidence])
+        .suggest_plugin(&format!("operation resume {name}"))
+}
+
+/// The plan's note on how long the next pods may take to stop, and how long the first ones took.
+fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal]) -> Option<String> {
+    let pods = pending_pods
+        .iter()
+        .filter_map(|ordinal| snapshot.members.get(ordinal)?.pod.as_ref());
+    let graces: BTreeSet<u32> = pods
+        .filter_map(|pod| pod.termination_grace_seconds)
+        .collect();
+    let shortest = graces.first()?;
+    let longest_grace = graces.last()?;
+
+    if let Some(termination) = memo
+        .pod_terminations
+        .values()
+        .find(|termination| termination.has_exceeded_grace_period())
+    {
+        return Some(format!(
+            "{} {}: another server that takes as long to stop is killed, too.",
+            termination.pod,
+            termination.describe_overrun()
+        ));
+    }
+
+    let allowed_time = if shortest == longest_grace {
+        format!("{shortest} s")
+    } else {
+        format!("{shortest} to {longest_grace} s")
+    };
+    let measured = match slowest_termination(memo) {
+        Some((termination, seconds)) => {
+            format!(
+                "; the longest took {seconds} s so far ({})",
+                termination.pod
+            )
+        }
+        None if pending_pods.len() > 1 => {
+            "; how long it takes is measured at the first pod".to_owned()
+        }
+        None => String::new(),
+    };
+    Some(format!(
+        "A server may take {allowed_time} to stop (terminationGracePeriodSeconds), then it is killed{measured}."
+    ))
+}
+
+fn slowest_termination(memo: &Memo) -> Option<(&PodTermination, i64)> {
+    let duration_of = |termination: &PodTermination| {
+        termination
+            .timing
+            .map(|gone| gone.duration_seconds)
+            .filter(|_| !termination.is_unrepresentative)
+    };
+    let measured = memo
+        .pod_terminations
+        .values()
+        .filter_map(|termination| Some((termination, duration_of(termination)?)));
+
+    // A negative time means that the clocks of several API servers differ.
+    measured
+        .filter(|(_, seconds)| *seconds >= 0)
+        .max_by_key(|(_, seconds)| *seconds)
+}
+
+/// The remark on termination times that is printed when the operation is complete.
+#[must_use]
+pub fn termination_remark(memo: &Memo) -> Option<String> {
+    if let Some(termination) = memo
+        .pod_terminations
+        .values()
+        .find(|termination| termination.has_exceeded_grace_period())
+    {
+        let code = rules::GRACE_PERIOD_EXCEEDED.code;
+        return Some(format!(
+            "{} {} (terminationGracePeriodSeconds). Kubernetes kills a server then: see {code}.",
+            termination.pod,
+            termination.describe_overrun()
+        ));
+    }
+
+    let (termination, seconds) = slowest_termination(memo)?;
+    Some(format!(
+        "The slowest pod took {seconds} s to stop; its grace period is {} s ({}).",
+        termination.grace_seconds, termination.pod
+    ))
+}

@@ -1,0 +1,800 @@
+//! `upgrade`: gives the pods another image one at a time, using the partition of the StatefulSet's
+//! rolling update.
+//!
+//! One request sets both the image and a partition that holds back all pods, so no pod is replaced
+//! before the partition releases it (safety D3). The next pod is released when two checks show that
+//! the cluster is healthy again. Pods below the partition keep their image, even after a restart.
+
+mod planner;
+mod pods;
+#[cfg(test)]
+mod tests;
+mod versions;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::rules::operations as rules;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::version::Version;
+
+use super::pod_labels::AddedPodLabels;
+use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
+use super::termination::apply_grace_period_check;
+use crate::decide::operation::checks::expected_topology::{ExpectedTopology, responding_server};
+use crate::decide::operation::checks::gates::{
+    refuse_if_bootstrapped_alone, wait_decision, wait_for_controller,
+};
+use crate::decide::operation::manager::settings::{
+    OPERATOR_SUSPEND_TIMEOUT, is_operator_unreadable, wait_for_operator_object,
+};
+use crate::decide::operation::plan::action::{Action, OrdinalRange, PrimaryMove, RolloutSettings};
+use crate::decide::operation::plan::action_results::{ActionResults, ImageTestResult};
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+use crate::decide::operation::primary::primary_move::WRITE_OUTAGE_TIMEOUT;
+
+use crate::decide::operation::manager::rollout::{
+    ensure_partition_is_respected, unapplied_rollout_change,
+};
+use planner::UpgradePlanner;
+use pods::{
+    has_update_revision, outdated_pods, pods_failing_to_start, pods_with_new_image, template_image,
+};
+
+pub use versions::version_from_image_tag;
+
+/// The state of an upgrade that the cluster does not show, as the journal stores it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Upgrade {
+    /// The image and partition before the first step.
+    pub from: RolloutSettings,
+    /// The desired image and partition.
+    pub to: RolloutSettings,
+    pub formation: ExpectedTopology,
+    /// The update strategy that mariadb-operator had before the upgrade.
+    #[serde(default)]
+    #[serde(rename = "strategy")]
+    pub original_strategy: Option<String>,
+    /// Whether the user accepts that a long-term series is skipped.
+    #[serde(rename = "skipsLts")]
+    pub allows_lts_skip: bool,
+    /// The pods that had to be replaced when the upgrade began.
+    #[serde(default)]
+    #[serde(rename = "replaces")]
+    pub pods_to_replace: BTreeSet<Ordinal>,
+    /// The version that each server ran before the upgrade.
+    #[serde(rename = "before")]
+    pub original_versions: BTreeMap<Ordinal, Version>,
+    /// The result of starting the image in a pod of its own. `None`: not tried yet.
+    #[serde(default)]
+    #[serde(rename = "tried")]
+    pub image_trial: Option<ImageTestResult>,
+    /// `status.updateRevision` with the image in the template, once it was seen.
+    #[serde(default)]
+    pub revision: Option<String>,
+    /// The switchover in progress. Until it is complete, `formation` has the old primary.
+    #[serde(default, rename = "handover")]
+    pub primary_move: Option<PrimaryMove>,
+    /// Every combination of image and partition that this operation may have written.
+    #[serde(rename = "rollouts")]
+    pub written_rollouts: Vec<RolloutSettings>,
+    /// Members whose system tables were converted.
+    #[serde(default)]
+    #[serde(rename = "converted")]
+    pub converted_members: BTreeSet<Ordinal>,
+    /// The only server, if it accepted writes when the operation began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single_writer: Option<Ordinal>,
+    #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
+    pub labels: AddedPodLabels,
+}
+
+impl Upgrade {
+    fn primary_to_restore(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
+        RestartedPrimary::from_topology(snapshot, self.formation, self.single_writer)
+    }
+
+    /// The primary, once the partition has released its pod, or the pod was replaced. During a
+    /// switchover it is read-only on purpose.
+    fn restarted_primary(
+        &self,
+        snapshot: &Snapshot,
+        begun_steps: &[StartedStep],
+    ) -> Option<RestartedPrimary> {
+        let primary = self
+            .primary_to_restore(snapshot)
+            .filter(|_| self.primary_move.is_none())?;
+        let is_released = begun_steps
+            .iter()
+            .any(|step| step.id == planner::replace_step_id(snapshot, primary.0));
+        let is_replaced = self.pods_to_replace.contains(&primary.0)
+            && !outdated_pods(snapshot, &self.to).contains(&primary.0);
+
+        (is_released || is_replaced).then_some(primary)
+    }
+
+    /// The version of the image, as its server reports it, or else from its tag.
+    fn target_version(&self) -> Option<Version> {
+        match &self.image_trial {
+            Some(ImageTestResult::Version(version)) => Some(version.clone()),
+            _ => version_from_image_tag(&self.to.image),
+        }
+    }
+
+    /// Whether a replaced pod must not return to its old image (safety D4). If the version is
+    /// unknown, it must not.
+    fn is_irreversible(&self) -> bool {
+        let Some(version) = self.target_version() else {
+            return true;
+        };
+        self.from.image == self.to.image
+            || self
+                .original_versions
+                .values()
+                .any(|original| original.series() != version.series())
+    }
+}
+
+/// What the user requests with `upgrade`.
+#[derive(Clone, Debug, Default)]
+pub struct UpgradeRequest {
+    /// The new image. `None`: the one in the pod template.
+    pub image: Option<String>,
+    /// The lowest ordinal that gets the new image. `None`: all pods get it.
+    pub partition: Option<u32>,
+    /// Whether a long-term series may be skipped.
+    pub allows_lts_skip: bool,
+}
+
+impl UpgradeRequest {
+    pub fn command_line_flags(&self) -> String {
+        let image = self
+            .image
+            .as_ref()
+            .map_or_else(String::new, |image| format!(" --image {image}"));
+        let partition = self
+            .partition
+            .map_or_else(String::new, |partition| format!(" --partition {partition}"));
+        let lts_flag = if self.allows_lts_skip {
+            " --allow-lts-skip"
+        } else {
+            ""
+        };
+
+        format!("{image}{partition}{lts_flag}")
+    }
+}
+
+pub fn begin_upgrade(
+    request: &UpgradeRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Upgrade>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let from = match ensure_partition_is_respected(snapshot) {
+        Ok(from) => from,
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+    };
+    let to = match desired_rollout(request, snapshot, &from) {
+        Ok(to) => to,
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+    };
+
+    let first = Ordinal(set.start_ordinal + to.partition);
+    let outdated = outdated_pods(snapshot, &to);
+    if from.image == to.image && outdated.is_empty() && from.partition <= to.partition {
+        let which_pods = if to.partition == 0 {
+            "every pod".to_owned()
+        } else {
+            format!("every pod from {} up", snapshot.pod_name(first))
+        };
+        return Ok(BeginDecision::NothingToDo(format!(
+            "{which_pods} of {} runs {} already",
+            set.name, to.image
+        )));
+    }
+
+    if let Some(refusal) =
+        crate::decide::operation::checks::expected_topology::refuse_single_member_upgrade(
+            snapshot, &to.image,
+        )
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let broken = pods_failing_to_start(snapshot, &outdated);
+    let formation = match ExpectedTopology::from_snapshot(snapshot, "upgrade", &broken)? {
+        Ok(formation) => formation,
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+    };
+    if let Err(why) = formation.verify_healthy(snapshot, &broken) {
+        let summary = format!("{} is not healthy, so no pod of it is replaced", set.name);
+        let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
+            .into_transient()
+            .with_evidence([why])
+            .suggest_plugin(&format!("status {}", set.name));
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    if let Some(refusal) =
+        pods::pod_replacement_refusal(snapshot, &formation, &outdated, &broken, &to)
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    if let Some(refusal) = pods::status_error_refusal(snapshot).filter(|_| broken.is_empty()) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let original_versions = snapshot
+        .expected_members()
+        .filter_map(|(ordinal, _)| {
+            Some((
+                ordinal,
+                responding_server(snapshot, ordinal)?.version.clone(),
+            ))
+        })
+        .collect();
+    let upgrade = Upgrade {
+        written_rollouts: vec![from.clone()],
+        original_strategy: from.operator_strategy.clone(),
+        from,
+        to,
+        formation,
+        allows_lts_skip: request.allows_lts_skip,
+        pods_to_replace: outdated.into_iter().collect(),
+        original_versions,
+        image_trial: None,
+        revision: None,
+        primary_move: None,
+        converted_members: BTreeSet::new(),
+        single_writer: single_writable_server(snapshot, formation),
+        labels: AddedPodLabels::from_snapshot(snapshot),
+    };
+
+    // The version in the tag suffices for a refusal. The server in the image is asked for its
+    // version before anything is changed.
+    if let Some(refusal) = versions::image_refusal(snapshot, &upgrade) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    Ok(BeginDecision::from_snapshot(snapshot, upgrade))
+}
+
+/// The image and partition that the request asks for.
+fn desired_rollout(
+    request: &UpgradeRequest,
+    snapshot: &Snapshot,
+    from: &RolloutSettings,
+) -> Result<RolloutSettings, Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    let has_unfinished_rollout = snapshot
+        .expected_members()
+        .any(|(ordinal, _)| !has_update_revision(snapshot, ordinal));
+    let image = match &request.image {
+        Some(image) => image.clone(),
+        None if has_unfinished_rollout => from.image.clone(),
+        None => {
+            let summary = format!("no rollout of {name} is unfinished, so --image is required");
+            return Err(Refusal::new(&rules::IMAGE_OR_PARTITION_INVALID, summary)
+                .with_evidence([format!(
+                    "image of the pod template, and of every pod: {}",
+                    from.image
+                )])
+                .suggest_plugin(&format!("upgrade {name} --image IMAGE")));
+        }
+    };
+
+    if image.is_empty() || image.contains(char::is_whitespace) {
+        let summary = format!("`{image}` is not a valid image name");
+        return Err(Refusal::new(&rules::IMAGE_OR_PARTITION_INVALID, summary)
+            .suggest_plugin(&format!("upgrade {name} --image IMAGE")));
+    }
+
+    let lowest = request.partition.unwrap_or(set.start_ordinal);
+    if !set.includes_ordinal(Ordinal(lowest)) {
+        let range = format!(
+            "{} to {}",
+            set.start_ordinal,
+            (set.start_ordinal + set.replicas).saturating_sub(1)
+        );
+        let summary = format!(
+            "no pod of {name} has the ordinal {lowest}: --partition names the lowest one that gets the image"
+        );
+        return Err(Refusal::new(&rules::IMAGE_OR_PARTITION_INVALID, summary)
+            .with_evidence([format!("ordinals of {name}: {range}")]));
+    }
+
+    let partition = lowest - set.start_ordinal;
+    // The operator gets back its own update strategy only when no pod has to be held back.
+    let operator_strategy = if partition == 0 {
+        from.operator_strategy.clone()
+    } else {
+        from.with_partition(0).operator_strategy
+    };
+    Ok(RolloutSettings {
+        image,
+        partition,
+        operator_strategy,
+    })
+}
+
+impl Procedure for Upgrade {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        decide_upgrade(snapshot, memo, self)
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let completion = OperationSummary::new(upgrade_completion_message(snapshot, self));
+        let set = &snapshot.objects.stateful_set;
+        match self.to.partition.checked_sub(1) {
+            None => completion,
+            Some(below) => completion.suggest_plugin(&format!(
+                "upgrade {} --partition {}",
+                set.name,
+                set.start_ordinal + below
+            )),
+        }
+    }
+
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        begun_steps: &[StartedStep],
+    ) -> Decision {
+        // This also applies if another client has changed the StatefulSet, so that nothing else is
+        // reverted.
+        match plan_upgrade_abort(snapshot, memo, self, begun_steps) {
+            Decision::Done => self
+                .labels
+                .plan_abort(snapshot)
+                .or_else(|| {
+                    self.restarted_primary(snapshot, begun_steps)?
+                        .plan_abort(snapshot)
+                })
+                .unwrap_or(Decision::Done),
+            decision => decision,
+        }
+    }
+
+    fn steps_to_restore_writes(
+        &self,
+        snapshot: &Snapshot,
+        begun_steps: &[StartedStep],
+    ) -> Vec<Step> {
+        if let Some(primary_move) = &self.primary_move {
+            return primary_move.steps_to_restore_writes(snapshot, begun_steps);
+        }
+
+        let primary = self.restarted_primary(snapshot, begun_steps);
+        let mut steps = self.labels.correction_steps(snapshot);
+        steps.extend(primary.and_then(|primary| primary.correction_step(snapshot)));
+        steps
+    }
+
+    fn blocked_writes_warning(
+        &self,
+        snapshot: &Snapshot,
+        begun_steps: &[StartedStep],
+    ) -> Option<String> {
+        if let Some(primary_move) = &self.primary_move {
+            return primary_move.no_writable_server_warning(snapshot, begun_steps);
+        }
+
+        let primary = self.restarted_primary(snapshot, begun_steps);
+        primary
+            .and_then(|primary| primary.read_only_warning(snapshot))
+            .or_else(|| self.labels.missing_labels_warning(snapshot))
+    }
+
+    fn interrupts_writes(&self) -> bool {
+        self.formation.primary().is_some()
+            || self.single_writer.is_some()
+            || !self.labels.is_empty()
+    }
+
+    fn record_observations(&mut self, snapshot: &Snapshot) {
+        self.labels.update(snapshot);
+    }
+
+    fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
+        still_read_only_note(snapshot, self.formation)
+            .into_iter()
+            .collect()
+    }
+
+    fn verify_two_checks(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+        aborting: bool,
+    ) -> Result<(), String> {
+        match &self.primary_move {
+            // The old primary has every transaction, and depends on no other server.
+            Some(_) if aborting => return Ok(()),
+            // After the promotion, the stored formation no longer describes the servers.
+            Some(primary_move) if primary_move.has_promotion_begun(second) => return Ok(()),
+            Some(primary_move) => primary_move.ensure_no_new_writes(first, second)?,
+            // Replicas may be unable to catch up until the primary has its label.
+            None if !self.labels.correction_steps(second).is_empty() => return Ok(()),
+            None if self
+                .primary_to_restore(second)
+                .and_then(|primary| primary.correction_step(second))
+                .is_some() =>
+            {
+                return Ok(());
+            }
+            None => {}
+        }
+        self.formation.verify_two_checks(first, second)
+    }
+
+    fn revert_after_timeout(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        _begun: &[StartedStep],
+    ) -> Option<Step> {
+        let (from, to) = partition_change_after_timeout(snapshot, self)?;
+        let description =
+            "set the partition back, so that pods that were not replaced are not replaced later";
+        let revision = self.revision.clone();
+        Some(
+            Step::new(
+                format!("settle at partition {}", to.partition),
+                description,
+                Action::SetRollout { from, to, revision },
+            )
+            .into_reversal(),
+        )
+    }
+
+    fn primary_move(&self) -> Option<&PrimaryMove> {
+        self.primary_move.as_ref()
+    }
+
+    fn measures_pod_termination(&self) -> bool {
+        true
+    }
+
+    fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
+        vec![
+            PreflightQuery::DisruptionBudgets,
+            PreflightQuery::ReplicaLogins,
+        ]
+    }
+
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        match &step.action {
+            Action::PromoteReplica { ordinal, .. } => {
+                if let Some(primary_move) = &mut self.primary_move {
+                    primary_move.record_promotion_start(*ordinal);
+                }
+            }
+            Action::SetRollout { from, to, revision } => {
+                self.written_rollouts = vec![from.clone(), to.clone()];
+                self.revision.clone_from(revision);
+            }
+            _ => {}
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+        match action {
+            Action::SetRollout { to, .. } => self.written_rollouts = vec![to.clone()],
+            Action::TestImage { .. } => self.image_trial.clone_from(&learned.image_test),
+            Action::BeginPrimaryMove { primary_move } => {
+                self.primary_move = Some(primary_move.clone());
+            }
+            Action::OperatorSwitchover { to: primary } => {
+                self.formation = ExpectedTopology::Replication {
+                    primary: *primary,
+                    was_writable: true,
+                }
+            }
+            Action::FinishPrimaryMove {
+                ordinal: primary, ..
+            } => {
+                self.primary_move = None;
+                self.formation = ExpectedTopology::Replication {
+                    primary: *primary,
+                    was_writable: true,
+                };
+            }
+            Action::UpgradeSystemTables { ordinal } => {
+                self.converted_members.insert(*ordinal);
+            }
+            _ => {}
+        }
+    }
+
+    /// An image that another client has set is not adopted.
+    fn adopt_external_changes(&mut self, snapshot: &Snapshot, _begun: &[StartedStep]) -> bool {
+        if let Some(current) = RolloutSettings::from_snapshot(snapshot)
+            .filter(|current| current.image == self.to.image || current.image == self.from.image)
+        {
+            if !self.written_rollouts.contains(&current) {
+                self.written_rollouts = vec![current];
+            }
+            self.revision = None;
+        }
+        false
+    }
+}
+
+fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result<Decision, Why> {
+    if is_operator_unreadable(snapshot) {
+        return Ok(wait_for_operator_object());
+    }
+    if let Some(decision) = check_stateful_set_unchanged(snapshot, memo, upgrade) {
+        return Ok(decision);
+    }
+    if let Some(refusal) = versions::image_refusal(snapshot, upgrade)
+        .or_else(|| pods::replaced_pod_refusal(snapshot, upgrade))
+    {
+        return Ok(Decision::Refuse(refusal));
+    }
+
+    let outdated = outdated_pods(snapshot, &upgrade.to);
+    let mut steps = Vec::new();
+    if upgrade.image_trial.is_none() && !outdated.is_empty() {
+        let description = format!(
+            "start {} in a pod without volumes, to check that it can be pulled and to read its version",
+            upgrade.to.image
+        );
+        steps.push(Step::new(
+            "try the image",
+            description,
+            Action::TestImage {
+                image: upgrade.to.image.clone(),
+                provider_path: pods::galera_provider_in_image(snapshot),
+            },
+        ));
+    }
+
+    let restarted: BTreeSet<Ordinal> = upgrade
+        .pods_to_replace
+        .iter()
+        .copied()
+        .filter(|ordinal| !outdated.contains(ordinal))
+        .collect();
+    if let Some(refusal) =
+        refuse_if_bootstrapped_alone(snapshot, |ordinal| restarted.contains(ordinal))
+    {
+        return Ok(Decision::Refuse(refusal));
+    }
+
+    let primary_move = upgrade.primary_move.clone();
+    let planner = UpgradePlanner {
+        snapshot,
+        upgrade,
+        target: &upgrade.to,
+        outdated: outdated.clone(),
+        restarted,
+        is_forward: true,
+        primary_move,
+    };
+    let decision = planner.plan_remaining_steps(steps);
+    Ok(apply_grace_period_check(
+        snapshot, memo, decision, &outdated,
+    ))
+}
+
+/// The steps of an abort, which restore the old image and partition, also for the pods that were
+/// replaced.
+fn plan_upgrade_abort(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    upgrade: &Upgrade,
+    begun_steps: &[StartedStep],
+) -> Decision {
+    if is_operator_unreadable(snapshot) {
+        return wait_for_operator_object();
+    }
+
+    // This comes first, whatever state the StatefulSet is in, because clients must have a primary.
+    if let Some(primary_move) = &upgrade.primary_move {
+        match primary_move.abort_steps(snapshot, begun_steps) {
+            Err(why) => return wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+            Ok(steps) if !steps.is_empty() => {
+                return Decision::Proceed(Plan {
+                    steps,
+                    ..Plan::default()
+                });
+            }
+            Ok(_) => {}
+        }
+    }
+
+    let current = RolloutSettings::from_snapshot(snapshot);
+    // What another client has changed stays as it is.
+    if current.is_none_or(|current| {
+        current != upgrade.from && !upgrade.written_rollouts.contains(&current)
+    }) {
+        return Decision::Done;
+    }
+    if let Some(why) = unapplied_rollout_change(snapshot) {
+        return wait_decision(why, OPERATOR_SUSPEND_TIMEOUT);
+    }
+    if let Some(wait) = wait_for_controller(snapshot) {
+        return wait;
+    }
+
+    let set = &snapshot.objects.stateful_set;
+    let outdated = pods_with_new_image(snapshot, upgrade);
+    // Nothing was changed, so there is nothing to revert.
+    if !begun_steps
+        .iter()
+        .any(|step| step.action.rollout_change().is_some())
+    {
+        return Decision::Done;
+    }
+
+    // Pods that still have the new image, and those that have the old one again.
+    let was_reverted = |ordinal: &Ordinal| {
+        begun_steps
+            .iter()
+            .any(|step| step.is_reversal && step.id == planner::replace_step_id(snapshot, *ordinal))
+    };
+    // A primary that was stopping when the abort began returns with the old image at once.
+    let primary = upgrade
+        .restarted_primary(snapshot, begun_steps)
+        .map(|primary| primary.0);
+    let restarted = set
+        .desired_ordinals()
+        .filter(|ordinal| {
+            outdated.contains(ordinal) || was_reverted(ordinal) || primary == Some(*ordinal)
+        })
+        .collect();
+
+    let planner = UpgradePlanner {
+        snapshot,
+        upgrade,
+        target: &upgrade.from,
+        outdated: outdated.clone(),
+        restarted,
+        is_forward: false,
+        primary_move: None,
+    };
+    let decision = planner.plan_remaining_steps(Vec::new());
+    apply_grace_period_check(snapshot, memo, decision, &outdated)
+}
+
+/// Refuses if another client has changed what the plan is based on, and waits if the controller has
+/// not seen the last change. `None`: the upgrade may continue.
+fn check_stateful_set_unchanged(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    upgrade: &Upgrade,
+) -> Option<Decision> {
+    let set = &snapshot.objects.stateful_set;
+    let refuse = |summary: String, written: String, found: String| {
+        let refusal = Refusal::new(&rules::CHANGED_OUTSIDE, summary);
+        Some(Decision::Refuse(refusal.with_evidence([
+            format!("this operation wrote: {written}"),
+            format!("the StatefulSet has now: {found}"),
+        ])))
+    };
+
+    let current = OrdinalRange::from_stateful_set(set);
+    if !memo.expected_ranges.contains(&current) {
+        let summary = format!(
+            "another client scaled {} during this operation; nothing was overwritten",
+            set.name
+        );
+        return refuse(
+            summary,
+            format!("replicas {}", memo.original_range.replicas),
+            format!("replicas {}", current.replicas),
+        );
+    }
+
+    let rollout = RolloutSettings::from_snapshot(snapshot);
+    if rollout
+        .as_ref()
+        .is_none_or(|rollout| !upgrade.written_rollouts.contains(rollout))
+    {
+        let summary = format!(
+            "another client changed the image or the partition of {} during this operation; nothing was overwritten",
+            set.name
+        );
+        let written = upgrade
+            .written_rollouts
+            .last()
+            .map_or_else(String::new, RolloutSettings::describe);
+        return refuse(
+            summary,
+            written,
+            rollout.map_or_else(
+                || "update strategy OnDelete".to_owned(),
+                |rollout| rollout.describe(),
+            ),
+        );
+    }
+
+    if let Some(why) = unapplied_rollout_change(snapshot) {
+        return Some(wait_decision(why, OPERATOR_SUSPEND_TIMEOUT));
+    }
+    if let Some(wait) = wait_for_controller(snapshot) {
+        return Some(wait);
+    }
+
+    let revision = upgrade
+        .revision
+        .as_ref()
+        .filter(|revision| **revision != set.update_revision)?;
+    let summary = format!(
+        "another client changed the pod template of {} during this operation: restarted pods would get that change, too",
+        set.name
+    );
+    refuse(
+        summary,
+        format!("status.updateRevision {revision}"),
+        format!("status.updateRevision {}", set.update_revision),
+    )
+}
+
+/// The change after a timeout that holds back the pods that were not replaced yet: otherwise they
+/// might be replaced later, while no command checks the cluster (safety B7). `None`: they are held
+/// back already.
+fn partition_change_after_timeout(
+    snapshot: &Snapshot,
+    upgrade: &Upgrade,
+) -> Option<(RolloutSettings, RolloutSettings)> {
+    let set = &snapshot.objects.stateful_set;
+    let current = RolloutSettings::from_snapshot(snapshot)
+        .filter(|current| upgrade.written_rollouts.contains(current))?;
+    let replaced_ordinals = set.desired_ordinals().filter(|ordinal| {
+        snapshot
+            .members
+            .get(ordinal)
+            .is_none_or(|member| member.pod.is_none())
+            || has_update_revision(snapshot, *ordinal)
+    });
+
+    let lowest = replaced_ordinals
+        .map(|ordinal| ordinal.0 - set.start_ordinal)
+        .filter(|index| *index >= current.partition)
+        .min();
+    let to = current.with_partition(lowest.unwrap_or(set.replicas));
+    (to.partition > current.partition).then_some((current, to))
+}
+
+#[must_use]
+pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> String {
+    let set = &snapshot.objects.stateful_set;
+    let versions: BTreeSet<String> = snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| ordinal.0 >= set.start_ordinal + upgrade.to.partition)
+        .filter_map(|(ordinal, _)| Some(responding_server(snapshot, ordinal)?.version.to_string()))
+        .collect();
+    let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
+    let image = template_image(snapshot);
+    if upgrade.to.partition == 0 {
+        return format!("Every pod of {} runs {image} ({versions}).", set.name);
+    }
+
+    let first = snapshot.pod_name(Ordinal(set.start_ordinal + upgrade.to.partition));
+    let kept_versions: BTreeSet<String> = snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| ordinal.0 < set.start_ordinal + upgrade.to.partition)
+        .filter_map(|(ordinal, _)| Some(responding_server(snapshot, ordinal)?.version.to_string()))
+        .collect();
+    let kept_versions = kept_versions.into_iter().collect::<Vec<_>>().join(", ");
+    format!(
+        "Every pod of {} from {first} up runs {image} ({versions}); those below stay as they are ({kept_versions}).",
+        set.name
+    )
+}

@@ -1,0 +1,543 @@
+//! The steps from the present state to the desired one, one pod at a time.
+
+use std::collections::BTreeSet;
+
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure, responding_server,
+};
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+};
+use crate::decide::operation::plan::action::{Action, PrimaryMove, RolloutSettings};
+use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::primary::primary_move::{PromotionObstacle, WRITE_OUTAGE_TIMEOUT};
+use crate::decide::rules::operations as rules;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::version::Version;
+
+use super::Upgrade;
+use super::pods::{self, has_update_revision, pods_failing_to_start, runs_image};
+
+/// Plans the steps from the current image and partition to `target`: one pod at a time, from the
+/// highest ordinal down.
+pub struct UpgradePlanner<'a> {
+    pub snapshot: &'a Snapshot,
+    pub upgrade: &'a Upgrade,
+    pub target: &'a RolloutSettings,
+    /// The pods that do not match `target` yet.
+    pub outdated: Vec<Ordinal>,
+    /// The pods that have been replaced so far. After its restart, a primary among them is
+    /// read-only or writable as its configuration says.
+    pub restarted: BTreeSet<Ordinal>,
+    /// `true` in an upgrade, and `false` in its abort.
+    pub is_forward: bool,
+    /// The switchover in progress.
+    pub primary_move: Option<PrimaryMove>,
+}
+
+impl UpgradePlanner<'_> {
+    /// Plans the remaining steps, and appends them to `steps`.
+    pub fn plan_remaining_steps(&self, mut steps: Vec<Step>) -> Decision {
+        if let Some(primary_move) = &self.primary_move {
+            return match primary_move.remaining_steps(self.snapshot) {
+                Ok(switchover_steps) => {
+                    self.plan_after_switchover(primary_move, [steps, switchover_steps].concat())
+                }
+                Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+            };
+        }
+
+        let Self {
+            snapshot, upgrade, ..
+        } = *self;
+        let broken = pods_failing_to_start(snapshot, &self.outdated);
+        let was_restarted = |ordinal: &Ordinal| self.restarted.contains(ordinal);
+        let restarted_primary = upgrade
+            .primary_to_restore(snapshot)
+            .filter(|primary| was_restarted(&primary.0));
+        let correction = (upgrade.labels.correction_steps(snapshot).into_iter().next())
+            .or_else(|| restarted_primary?.correction_step(snapshot))
+            .or_else(|| upgrade.formation.correction_step(snapshot, was_restarted));
+        if let Some(step) = correction {
+            return Decision::Proceed(Plan {
+                steps: vec![step],
+                ..Plan::default()
+            });
+        }
+
+        if let Err(why) = upgrade.formation.verify_healthy(snapshot, &broken) {
+            return wait_decision(why, POD_RETURN_TIMEOUT);
+        }
+
+        let primary = upgrade.formation.primary().filter(|_| self.is_forward);
+        let Some((from, to)) = primary
+            .and_then(|primary| pods::required_switchover(snapshot, primary, &self.outdated))
+        else {
+            return self.plan_pod_replacements(steps);
+        };
+        if let Some(broken) = broken.first() {
+            return Decision::Refuse(self.broken_replica_refusal(*broken, from));
+        }
+
+        match PrimaryMove::for_switchover(snapshot, from, to, BTreeSet::new()) {
+            Err(why) => wait_decision(why.to_string(), CONVERGENCE_TIMEOUT),
+            Ok(Err(obstacle)) => {
+                Decision::Refuse(primary_not_last_refusal(snapshot, from, to, &obstacle))
+            }
+            Ok(Ok(primary_move)) => match primary_move.remaining_steps(snapshot) {
+                Err(why) => wait_decision(why, CONVERGENCE_TIMEOUT),
+                Ok(switchover_steps) => {
+                    steps.push(primary_move.begin_step(snapshot));
+                    steps.extend(switchover_steps);
+                    self.plan_after_switchover(&primary_move, steps)
+                }
+            },
+        }
+    }
+
+    /// The refusal if a switchover is required while a replica does not start: every server has to
+    /// replicate from the new primary.
+    fn broken_replica_refusal(&self, broken: Ordinal, from: Ordinal) -> Refusal {
+        let snapshot = self.snapshot;
+        let name = &self.snapshot.target.name;
+        let pod = snapshot.pod_name(broken);
+        let primary = snapshot.pod_name(from);
+        let summary = format!(
+            "{pod} does not start, and a switchover from {primary} requires that all replicas replicate"
+        );
+        let refusal = Refusal::new(&rules::PRIMARY_NOT_LAST, summary)
+            .with_evidence(permanent_start_failure(snapshot, broken));
+
+        if broken < from {
+            return refusal.suggest_kubectl(&format!("describe pod {pod}"));
+        }
+        let partition = broken.0 - snapshot.objects.stateful_set.start_ordinal;
+        refusal.suggest_plugin(&format!(
+            "upgrade {name} --image {} --partition {partition}",
+            self.target.image
+        ))
+    }
+
+    /// Appends the steps that follow the switchover to `steps`.
+    fn plan_after_switchover(&self, primary_move: &PrimaryMove, steps: Vec<Step>) -> Decision {
+        let formation = ExpectedTopology::Replication {
+            primary: primary_move.to,
+            was_writable: true,
+        };
+        let upgrade = &Upgrade {
+            formation,
+            ..self.upgrade.clone()
+        };
+        let planner = UpgradePlanner {
+            upgrade,
+            outdated: self.outdated.clone(),
+            restarted: self.restarted.clone(),
+            primary_move: None,
+            ..*self
+        };
+
+        match planner.plan_pod_replacements(steps) {
+            Decision::Proceed(mut plan) => {
+                plan.notes.push(primary_move.switchover_note(self.snapshot));
+                Decision::Proceed(plan)
+            }
+            other => other,
+        }
+    }
+
+    fn plan_pod_replacements(&self, mut steps: Vec<Step>) -> Decision {
+        let Self {
+            snapshot,
+            upgrade,
+            target,
+            ..
+        } = *self;
+        let set = &snapshot.objects.stateful_set;
+        let Some(current) = RolloutSettings::from_snapshot(snapshot) else {
+            return wait_decision("the update strategy was changed", CONVERGENCE_TIMEOUT);
+        };
+
+        let broken = pods_failing_to_start(snapshot, &self.outdated);
+        let mut partition = current.partition;
+        if current.image != target.image {
+            partition = if self.is_forward {
+                pods::initial_partition(snapshot, &broken, target)
+            } else {
+                set.replicas
+            };
+            steps.push(set_image_step(
+                snapshot,
+                &current,
+                &target.with_partition(partition),
+            ));
+        } else if let Some(decision) = self
+            .wait_for_released_pod(&current, &broken)
+            .filter(|_| steps.is_empty())
+        {
+            return decision;
+        }
+
+        steps.extend(
+            self.servers_to_convert()
+                .map(|ordinal| convert_tables_step(snapshot, ordinal)),
+        );
+        let mut formation = upgrade.formation;
+        let mut remaining = self.outdated.clone();
+        for ordinal in &self.outdated {
+            if let Some((new_formation, step)) =
+                formation.operator_switchover_before_stop(snapshot, *ordinal, &remaining)
+            {
+                steps.push(step);
+                formation = new_formation;
+            }
+            partition = self.push_replacement_steps(*ordinal, partition, &broken, &mut steps);
+            remaining.retain(|other| other != ordinal);
+        }
+
+        // Nothing was changed yet, so the operator still has its own update strategy.
+        let last_written = if self.outdated.is_empty() && current.image == target.image {
+            current.clone()
+        } else {
+            target.with_partition(partition)
+        };
+        if last_written != *target {
+            steps.push(final_partition_step(snapshot, last_written, target.clone()));
+        }
+
+        let first = self
+            .outdated
+            .first()
+            .filter(|first| !broken.contains(first));
+        match first.and_then(|first| upgrade.formation.reason_not_to_stop(snapshot, *first)) {
+            Some(why)
+                if matches!(
+                    steps.first().map(|step| &step.action),
+                    Some(Action::SetRollout { .. })
+                ) =>
+            {
+                wait_decision(why, POD_RETURN_TIMEOUT)
+            }
+            _ if steps.is_empty() => Decision::Done,
+            _ => Decision::Proceed(Plan {
+                steps,
+                notes: pods::upgrade_notes(snapshot, upgrade, &self.outdated),
+                ..Plan::default()
+            }),
+        }
+    }
+
+    /// The wait if the partition has released a pod that the controller has not replaced yet.
+    fn wait_for_released_pod(
+        &self,
+        current: &RolloutSettings,
+        broken: &BTreeSet<Ordinal>,
+    ) -> Option<Decision> {
+        let is_released = |ordinal: &&Ordinal| {
+            ordinal.0 >= self.snapshot.objects.stateful_set.start_ordinal + current.partition
+        };
+        // Kubernetes might never replace a pod that does not start.
+        let ordinal = self
+            .outdated
+            .iter()
+            .filter(is_released)
+            .find(|ordinal| !broken.contains(ordinal))?;
+        Some(wait_decision(
+            format!(
+                "Kubernetes has not stopped {} yet",
+                self.snapshot.pod_name(*ordinal)
+            ),
+            SHUTDOWN_TIMEOUT,
+        ))
+    }
+
+    /// Adds the steps that replace one pod. Returns the partition after them.
+    fn push_replacement_steps(
+        &self,
+        ordinal: Ordinal,
+        partition: u32,
+        broken: &BTreeSet<Ordinal>,
+        steps: &mut Vec<Step>,
+    ) -> u32 {
+        let Self {
+            snapshot,
+            upgrade,
+            target,
+            is_forward,
+            ..
+        } = *self;
+        let index = ordinal.0 - snapshot.objects.stateful_set.start_ordinal;
+
+        if index < partition {
+            let step = replace_pod_step(
+                snapshot,
+                upgrade,
+                ordinal,
+                target.with_partition(partition),
+                target.with_partition(index),
+            );
+            steps.push(if is_forward && upgrade.is_irreversible() {
+                step.into_irreversible()
+            } else {
+                step
+            });
+        }
+        if broken.contains(&ordinal) {
+            steps.push(delete_broken_pod_step(snapshot, ordinal));
+        }
+
+        steps.extend(upgrade.labels.planned_step(snapshot, ordinal));
+        if is_forward {
+            steps.extend(forecast_conversion_step(snapshot, upgrade, ordinal));
+        }
+        if let Some(primary) = upgrade
+            .primary_to_restore(snapshot)
+            .filter(|primary| primary.0 == ordinal)
+        {
+            steps.push(primary.planned_step(snapshot));
+        }
+
+        partition.min(index)
+    }
+
+    /// The servers of the new series whose system tables are of an older one.
+    fn servers_to_convert(&self) -> impl Iterator<Item = Ordinal> {
+        let set = &self.snapshot.objects.stateful_set;
+        set.desired_ordinals().filter(|ordinal| {
+            self.is_forward && needs_table_conversion(self.snapshot, self.upgrade, *ordinal)
+        })
+    }
+}
+
+/// The refusal if the primary would be replaced before a replica, and a switchover is not possible.
+fn primary_not_last_refusal(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    obstacle: &PromotionObstacle,
+) -> Refusal {
+    let old = snapshot.pod_name(from);
+    let new = snapshot.pod_name(to);
+    let name = &snapshot.target.name;
+    let refusal = match obstacle {
+        PromotionObstacle::StartsWritable(_) => {
+            let summary =
+                format!("{old} would become a replica, and would accept writes after its restart");
+            Refusal::new(&rules::REPLICA_RESTARTS_WRITABLE, summary)
+        }
+        _ => {
+            let summary = format!(
+                "the primary {old} would be newer than {new}, and {new} cannot be promoted first"
+            );
+            Refusal::new(&rules::PRIMARY_NOT_LAST, summary)
+                .suggest_plugin(&format!("status {name}"))
+        }
+    };
+
+    refusal.with_evidence([obstacle.reason().to_owned()])
+}
+
+fn rollout_step(
+    id: String,
+    description: String,
+    from: RolloutSettings,
+    to: RolloutSettings,
+    revision: Option<String>,
+) -> Step {
+    let undo_action = Some(Action::SetRollout {
+        from: to.clone(),
+        to: from.clone(),
+        revision: None,
+    });
+    Step {
+        undo_action,
+        ..Step::new(id, description, Action::SetRollout { from, to, revision })
+    }
+}
+
+fn set_image_step(snapshot: &Snapshot, from: &RolloutSettings, to: &RolloutSettings) -> Step {
+    let set = &snapshot.objects.stateful_set;
+    let partition_clause = if to.partition >= set.replicas {
+        format!(
+            "with the partition at {}, so that no pod is replaced yet",
+            to.partition
+        )
+    } else {
+        format!(
+            "with the partition at {}, so that only the pod that does not start is replaced",
+            to.partition
+        )
+    };
+
+    // mariadb-operator gives its own containers their images.
+    let others: Vec<&str> = set
+        .layout
+        .containers_with_server_image()
+        .filter(|_| to.operator_strategy.is_none())
+        .collect();
+    let others_clause = match &others[..] {
+        [] => String::new(),
+        [one] => format!(" (also in {one}, which has the same image)"),
+        several => format!(
+            " (also in {}, which have the same image)",
+            several.join(", ")
+        ),
+    };
+
+    rollout_step(
+        format!("set the image {}", to.image),
+        format!(
+            "set the image {} in the pod template{others_clause}, {partition_clause}",
+            to.image
+        ),
+        from.clone(),
+        to.clone(),
+        None,
+    )
+}
+
+fn replace_pod_step(
+    snapshot: &Snapshot,
+    upgrade: &Upgrade,
+    ordinal: Ordinal,
+    from: RolloutSettings,
+    to: RolloutSettings,
+) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let wait_condition = match upgrade.formation {
+        ExpectedTopology::Galera { .. } => {
+            "until it is Synced again in one component with all others"
+        }
+        ExpectedTopology::Replication { primary, .. } if primary == ordinal => {
+            "until it accepts connections again; it is the primary, so no client can write until then"
+        }
+        ExpectedTopology::Replication { .. } | ExpectedTopology::ExternalPrimary => {
+            "until it replicates from the primary again and has caught up"
+        }
+        ExpectedTopology::SingleServer | ExpectedTopology::OnlyPod { .. } => {
+            "until it accepts connections again; no client can connect until then"
+        }
+    };
+
+    let description = format!(
+        "replace {pod} (partition {}), and wait {wait_condition}",
+        to.partition
+    );
+    let revision = Some(snapshot.objects.stateful_set.update_revision.clone())
+        .filter(|_| snapshot.objects.stateful_set.layout.image == to.image);
+    rollout_step(
+        replace_step_id(snapshot, ordinal),
+        description,
+        from,
+        to,
+        revision,
+    )
+}
+
+/// The id of the step that replaces a pod.
+pub fn replace_step_id(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+    format!("replace {}", snapshot.pod_name(ordinal))
+}
+
+/// The step that deletes a pod that does not start. With `OrderedReady`, Kubernetes would not
+/// replace a pod that is not Ready, but wait for it forever (safety D3).
+fn delete_broken_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
+        "delete {pod}, which does not start: Kubernetes creates it again from the current template"
+    );
+    Step::new(
+        format!("delete {pod}"),
+        description,
+        Action::DeletePods {
+            ordinals: vec![ordinal],
+        },
+    )
+}
+
+fn final_partition_step(snapshot: &Snapshot, from: RolloutSettings, to: RolloutSettings) -> Step {
+    let description = if to.partition == 0 {
+        let strategy = to
+            .operator_strategy
+            .as_ref()
+            .filter(|strategy| from.operator_strategy.as_ref() != Some(*strategy));
+        let strategy = strategy.map_or_else(String::new, |strategy| {
+            format!(" and the update strategy back to {strategy}")
+        });
+        format!("set the partition back to 0{strategy}: every pod runs the image")
+    } else {
+        format!(
+            "leave the partition at {}: pods below {} stay as they are",
+            to.partition,
+            snapshot.pod_name(Ordinal(
+                snapshot.objects.stateful_set.start_ordinal + to.partition
+            ))
+        )
+    };
+
+    let revision = Some(snapshot.objects.stateful_set.update_revision.clone());
+    rollout_step(
+        "set the partition".to_owned(),
+        description,
+        from,
+        to,
+        revision,
+    )
+}
+
+/// Whether the server's system tables are of an older series. Every member has its own, because
+/// their conversion is neither replicated nor logged.
+fn needs_table_conversion(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: Ordinal) -> bool {
+    let Some(server) = responding_server(snapshot, ordinal)
+        .filter(|_| !upgrade.converted_members.contains(&ordinal))
+    else {
+        return false;
+    };
+
+    let files = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.files.known().ok());
+    let tables_version = files
+        .and_then(|disk| disk.upgrade_info.as_ref())
+        .and_then(|info| info.parse::<Version>().ok());
+    let original_version = || upgrade.original_versions.get(&ordinal).cloned();
+
+    has_update_revision(snapshot, ordinal)
+        && runs_image(snapshot, ordinal, &upgrade.to.image)
+        && tables_version
+            .or_else(original_version)
+            .is_some_and(|tables_version| {
+                tables_version.series() != server.version.series()
+                    && tables_version < server.version
+            })
+}
+
+fn convert_tables_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
+        "convert the system tables of {pod} (mariadb-upgrade), as every server of a new series requires"
+    );
+    Step::new(
+        format!("convert {pod}"),
+        description,
+        Action::UpgradeSystemTables { ordinal },
+    )
+    .into_irreversible()
+}
+
+fn forecast_conversion_step(
+    snapshot: &Snapshot,
+    upgrade: &Upgrade,
+    ordinal: Ordinal,
+) -> Option<Step> {
+    let original_version = upgrade.original_versions.get(&ordinal);
+    let new_version = upgrade.target_version();
+    let is_same_series =
+        original_version
+            .zip(new_version)
+            .is_some_and(|(original_version, new_version)| {
+                new_version.series() == original_version.series()
+            });
+    (!is_same_series).then(|| convert_tables_step(snapshot, ordinal))
+}

@@ -1,0 +1,486 @@
+//! Which pods have to be replaced, and why that may be refused.
+
+use std::collections::BTreeSet;
+
+use crate::decide::exit::database_container;
+use crate::decide::finding::Severity;
+use crate::decide::rules::operations as rules;
+use crate::decide::verdict::compute_verdict;
+use crate::decide::volumes::data_node;
+use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::replication_source::external_replica_count;
+use crate::model::snapshot::Snapshot;
+use crate::model::version::Version;
+
+use super::{Upgrade, versions};
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, permanent_start_failure, responding_server,
+};
+use crate::decide::operation::checks::writable_replicas;
+use crate::decide::operation::manager;
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::action::RolloutSettings;
+use crate::decide::operation::plan::action_results::ImageTestResult;
+
+/// Whether the pod of this ordinal was created from the newest template.
+pub fn has_update_revision(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    let pod = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref());
+    pod.is_some_and(|pod| {
+        pod.revision.as_ref() == Some(&snapshot.objects.stateful_set.update_revision)
+    })
+}
+
+pub fn runs_image(snapshot: &Snapshot, ordinal: Ordinal, image: &str) -> bool {
+    let container = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| database_container(snapshot, member));
+    container.is_some_and(|container| container.image == image)
+}
+
+pub fn template_image(snapshot: &Snapshot) -> &str {
+    &snapshot.objects.stateful_set.layout.image
+}
+
+/// The pods that `target` covers and that do not match it yet, the highest ordinal first.
+pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordinal> {
+    let set = &snapshot.objects.stateful_set;
+    let current_partition =
+        RolloutSettings::from_snapshot(snapshot).map_or(0, |current| current.partition);
+    let is_not_deleted = |pod: &&Pod| pod.deletion_timestamp.is_none();
+    let matches_target = |ordinal: Ordinal| match snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref())
+        .filter(is_not_deleted)
+    {
+        // The pod will be created again: from the new template, or from the old one if the
+        // partition holds it back.
+        None => {
+            set.layout.image == target.image && ordinal.0 >= set.start_ordinal + current_partition
+        }
+        // The revision that the template gets with another image is not known yet.
+        Some(_) if set.layout.image == target.image => has_update_revision(snapshot, ordinal),
+        Some(_) => runs_image(snapshot, ordinal, &target.image),
+    };
+
+    let mut outdated: Vec<Ordinal> = set
+        .desired_ordinals()
+        .filter(|ordinal| {
+            ordinal.0 >= set.start_ordinal + target.partition && !matches_target(*ordinal)
+        })
+        .collect();
+    outdated.reverse();
+    outdated
+}
+
+/// The `outdated` pods that were created from a newer template than the others and do not start.
+/// Another image may correct that.
+pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTreeSet<Ordinal> {
+    let has_newer_revision = |ordinal: &Ordinal| {
+        let pod = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
+        pod.is_some_and(|pod| {
+            pod.revision.as_ref() != Some(&snapshot.objects.stateful_set.current_revision)
+        })
+    };
+
+    outdated
+        .iter()
+        .copied()
+        .filter(|ordinal| {
+            has_newer_revision(ordinal) && permanent_start_failure(snapshot, *ordinal).is_some()
+        })
+        .collect()
+}
+
+/// The Galera library that the servers load from their image.
+pub fn galera_provider_in_image(snapshot: &Snapshot) -> Option<String> {
+    let mut galera = snapshot
+        .expected_members()
+        .filter_map(|(ordinal, _)| responding_server(snapshot, ordinal)?.galera.as_ref());
+    let provider = galera.find_map(|galera| galera.provider.clone())?;
+
+    let mounts = &snapshot.objects.stateful_set.layout.mounts;
+    let is_mounted = mounts
+        .iter()
+        .any(|mount| std::path::Path::new(&provider).starts_with(&mount.path));
+    (!is_mounted).then_some(provider)
+}
+
+/// The pods that have the new image, the highest ordinal first: an abort has to replace them.
+pub fn pods_with_new_image(snapshot: &Snapshot, upgrade: &Upgrade) -> Vec<Ordinal> {
+    if upgrade.from.image == upgrade.to.image {
+        return Vec::new();
+    }
+
+    let set = &snapshot.objects.stateful_set;
+    let mut replaced: Vec<Ordinal> = set
+        .desired_ordinals()
+        .filter(|ordinal| runs_image(snapshot, *ordinal, &upgrade.to.image))
+        .collect();
+    replaced.reverse();
+    replaced
+}
+
+/// The partition that holds back all pods, except one that does not start. Below the partition,
+/// that pod would be created again from the old revision, on data that a newer server may have
+/// opened.
+pub fn initial_partition(
+    snapshot: &Snapshot,
+    broken: &BTreeSet<Ordinal>,
+    target: &RolloutSettings,
+) -> u32 {
+    let set = &snapshot.objects.stateful_set;
+    let updated: Vec<Ordinal> = set
+        .desired_ordinals()
+        .filter(|ordinal| has_update_revision(snapshot, *ordinal))
+        .collect();
+    let has_mixed_revisions = set.current_revision != set.update_revision;
+
+    match (&updated[..], broken.first()) {
+        ([only], Some(ordinal))
+            if only == ordinal
+                && has_mixed_revisions
+                && !returns_to_old_image(snapshot, target) =>
+        {
+            ordinal.0 - set.start_ordinal
+        }
+        _ => set.replicas,
+    }
+}
+
+/// Whether `target` has the image of the pods that were not replaced.
+fn returns_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bool {
+    snapshot.expected_members().any(|(ordinal, _)| {
+        !has_update_revision(snapshot, ordinal) && runs_image(snapshot, ordinal, &target.image)
+    })
+}
+
+/// Refuses if `status` reports an error although all members are healthy, such as a full volume or
+/// a bootstrap switch (safety D4).
+pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
+    let verdict = compute_verdict(snapshot);
+    let mut errors = verdict.findings.iter().filter(|finding| {
+        finding.rule.severity == Severity::Error && !finding.rule.is_about_missing_fact()
+    });
+    let worst = errors.next()?;
+
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{name} has an error, so no pod of it is replaced: {}",
+        worst.summary
+    );
+    let because = std::iter::once(worst)
+        .chain(errors)
+        .map(|finding| format!("{}: {}", finding.rule.code, finding.summary));
+    Some(
+        Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
+            .into_transient()
+            .with_evidence(because)
+            .suggest_plugin(&format!("status {name}")),
+    )
+}
+
+/// The switchover that a plain StatefulSet needs before the first pod is replaced: from the primary
+/// to the lowest ordinal. A primary must not be newer than its replicas, and the highest ordinal is
+/// replaced first (safety D3).
+pub fn required_switchover(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+    outdated: &[Ordinal],
+) -> Option<(Ordinal, Ordinal)> {
+    let lowest = snapshot
+        .objects
+        .stateful_set
+        .desired_ordinals()
+        .next()
+        .filter(|lowest| *lowest != primary)?;
+    let stays_older = |ordinal: Ordinal| {
+        ordinal < primary
+            && (outdated.contains(&ordinal) || !has_update_revision(snapshot, ordinal))
+    };
+    let is_required = !manager::manager_sets_roles(snapshot)
+        && outdated.contains(&primary)
+        && snapshot
+            .objects
+            .stateful_set
+            .desired_ordinals()
+            .any(stays_older);
+    is_required.then_some((primary, lowest))
+}
+
+/// Refuses if the `outdated` pods must not be replaced, for example because they could not start
+/// again.
+pub fn pod_replacement_refusal(
+    snapshot: &Snapshot,
+    formation: &ExpectedTopology,
+    outdated: &[Ordinal],
+    broken: &BTreeSet<Ordinal>,
+    target: &RolloutSettings,
+) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    if let Some(refusal) =
+        writable_replicas::refuse_if_replica_turns_writable(snapshot, *formation, outdated)
+    {
+        return Some(refusal);
+    }
+
+    // The other new pods would be replaced again, and the partition could not release them one at a
+    // time.
+    let other_updated_count = snapshot
+        .expected_members()
+        .filter(|(ordinal, _)| has_update_revision(snapshot, *ordinal) && !broken.contains(ordinal))
+        .count();
+    let changes_image_mid_rollout =
+        set.layout.image != target.image && set.current_revision != set.update_revision;
+    if !broken.is_empty()
+        && changes_image_mid_rollout
+        && other_updated_count > 0
+        && !returns_to_old_image(snapshot, target)
+    {
+        let pods: Vec<String> = broken
+            .iter()
+            .map(|ordinal| snapshot.pod_name(*ordinal))
+            .collect();
+        let summary = format!(
+            "{} does not start, and other pods run the same image",
+            pods.join(", ")
+        );
+        let old_member = snapshot
+            .expected_members()
+            .find(|(ordinal, _)| !has_update_revision(snapshot, *ordinal));
+        let old_image = old_member
+            .and_then(|(_, member)| database_container(snapshot, member))
+            .map(|container| container.image.clone());
+        let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary).with_evidence(
+            broken
+                .iter()
+                .filter_map(|ordinal| permanent_start_failure(snapshot, *ordinal)),
+        );
+        return Some(match old_image {
+            Some(image) => refusal.suggest_plugin(&format!("upgrade {name} --image {image}")),
+            None => refusal,
+        });
+    }
+
+    let nodes = snapshot.objects.nodes.known().ok();
+    outdated
+        .iter()
+        .filter(|ordinal| !broken.contains(ordinal))
+        .find_map(|ordinal| {
+            let pod = snapshot.members.get(ordinal)?.pod.as_ref()?;
+            let node = nodes?
+                .iter()
+                .find(|node| Some(&node.name) == pod.node.as_ref() && node.is_cordoned)?;
+            let pinned_claim = snapshot.objects.claims.known().ok()?.iter().find(|claim| {
+                pod.claim_names.contains(&claim.name) && data_node(snapshot, claim).is_some()
+            })?;
+            let summary = format!(
+                "{} could not start again: its node {} is cordoned, and its volume may be there",
+                pod.name, node.name
+            );
+            Some(
+                Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
+                    .with_evidence([
+                        format!("spec.unschedulable of node {}: true", node.name),
+                        format!("node of PVC {}: {}", pinned_claim.name, node.name),
+                    ])
+                    .suggest_kubectl(&format!("uncordon {}", node.name)),
+            )
+        })
+}
+
+/// The refusal if a replaced pod does not start, or has another version than the image had when it
+/// was tried.
+pub fn replaced_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    let old_image = &upgrade.from.image;
+    let replaced = || {
+        set.desired_ordinals().filter(|ordinal| {
+            has_update_revision(snapshot, *ordinal) && set.layout.image == upgrade.to.image
+        })
+    };
+
+    if let Some((ordinal, why)) =
+        replaced().find_map(|ordinal| Some((ordinal, permanent_start_failure(snapshot, ordinal)?)))
+    {
+        let pod = snapshot.pod_name(ordinal);
+        let summary = format!(
+            "{pod} does not start with {}; no other pod is replaced",
+            upgrade.to.image
+        );
+        let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary)
+            .with_evidence([format!("{pod}: {why}")])
+            .suggest_kubectl(&format!("logs {pod} --previous"));
+        let can_abort = *old_image != upgrade.to.image && !upgrade.is_irreversible();
+        let refusal = if can_abort {
+            refusal.suggest_plugin(&format!("operation abort {name}"))
+        } else {
+            refusal
+        };
+        return Some(refusal.suggest_plugin(&format!("upgrade {name} --image ANOTHER")));
+    }
+
+    let Some(ImageTestResult::Version(version)) = &upgrade.image_trial else {
+        return None;
+    };
+    let with_other_version = |ordinal: Ordinal| {
+        let running_version = &responding_server(snapshot, ordinal)?.version;
+        (runs_image(snapshot, ordinal, &upgrade.to.image)
+            && upgrade.from.image != upgrade.to.image
+            && running_version != version)
+            .then(|| (ordinal, running_version.clone()))
+    };
+
+    let (ordinal, running_version) = replaced().find_map(with_other_version)?;
+    let pod = snapshot.pod_name(ordinal);
+    let summary = format!(
+        "{pod} runs {running_version}, but {} was {version} when it was tried: the name refers to several images",
+        upgrade.to.image
+    );
+    Some(
+        Refusal::new(&rules::DOES_NOT_COME_UP, summary)
+            .with_evidence([format!("version of {pod}: {running_version}")]),
+    )
+}
+
+/// What the user should know before confirming.
+pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal]) -> Vec<String> {
+    let set = &snapshot.objects.stateful_set;
+    let mut notes = Vec::new();
+    if outdated.is_empty() {
+        return notes;
+    }
+
+    if upgrade.to.partition > 0 {
+        let lowest = snapshot.pod_name(Ordinal(set.start_ordinal + upgrade.to.partition));
+        notes.push(format!(
+            "The operation ends with {lowest}. Pods below it stay as they are until you run the command again with a lower --partition."
+        ));
+    }
+    notes.extend(versions::other_containers_note(snapshot, upgrade));
+    notes.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
+    if upgrade.is_irreversible() && upgrade.image_trial.is_none() {
+        notes.push(
+            "`operation abort` cannot revert these steps. Within a series, `upgrade --image` with the old image can; after a server of a \
+             newer series has opened the data, nothing can."
+                .to_owned(),
+        );
+    }
+
+    let series = |version: &Version| version.series();
+    let crosses_series = upgrade.target_version().is_none_or(|version| {
+        upgrade
+            .original_versions
+            .values()
+            .any(|before| series(before) != series(&version))
+    });
+    if crosses_series && set.replicas > 1 {
+        notes.push(
+            "While versions are mixed, do not change tables: a statement that only the newer servers know fails on the others, and no \
+             client gets an error."
+                .to_owned(),
+        );
+    }
+    if crosses_series {
+        notes.push(manager::rollout::backup_status_note(snapshot));
+    }
+
+    notes.extend(
+        upgrade
+            .formation
+            .operator_switchover_warning(snapshot, outdated),
+    );
+    notes.extend(outside_replicas_note(snapshot, upgrade, outdated));
+    notes.extend(writable_replicas::writable_replicas_note(
+        snapshot,
+        upgrade.formation,
+    ));
+    notes.extend(rejoin_note(snapshot, outdated, crosses_series));
+    if let Some(probe) = &set.layout.liveness_probe
+        && set.layout.startup_probe.is_none()
+    {
+        notes.push(format!(
+            "The liveness probe ends a start after {} s: an SST that takes longer never completes.",
+            probe.seconds_until_kill()
+        ));
+    }
+
+    notes
+}
+
+/// The note about replicas outside of this StatefulSet, which are not checked, and must not be
+/// older than their primary.
+fn outside_replicas_note(
+    snapshot: &Snapshot,
+    upgrade: &Upgrade,
+    outdated: &[Ordinal],
+) -> Option<String> {
+    let primary = upgrade
+        .formation
+        .primary()
+        .filter(|primary| outdated.contains(primary))?;
+    let replicas = external_replica_count(snapshot, primary);
+    (replicas > 0).then(|| {
+        let pod = snapshot.pod_name(primary);
+        let image = &upgrade.to.image;
+        format!(
+            "Replicas outside of this StatefulSet replicate from {pod} ({replicas} connected). Upgrade them to {image} first: a replica \
+             must not be older than its primary."
+        )
+    })
+}
+
+/// A note on whether Galera members rejoin by IST or SST, according to the write set cache of the
+/// donors.
+fn rejoin_note(snapshot: &Snapshot, outdated: &[Ordinal], crosses_series: bool) -> Option<String> {
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let component = groups.primary_components().next()?;
+    let status = |ordinal: &Ordinal| {
+        responding_server(snapshot, *ordinal)?
+            .galera
+            .as_ref()
+            .map(|galera| &galera.status)
+    };
+    let cached_write_sets = |donor: &Ordinal| {
+        let status = status(donor)?;
+        Some(status.last_committed?.saturating_sub(status.cached_downto?))
+    };
+
+    let fewest_cached = outdated
+        .iter()
+        .map(|joiner| {
+            component
+                .ordinals
+                .iter()
+                .filter(|donor| *donor != joiner)
+                .filter_map(cached_write_sets)
+                .max()
+        })
+        .min()??;
+
+    Some(if fewest_cached == 0 {
+        let series_clause = if crosses_series {
+            ", and between two series that is not supported"
+        } else {
+            ""
+        };
+        format!(
+            "No donor has cached write sets, so each pod may need an SST after its restart{series_clause}."
+        )
+    } else {
+        format!(
+            "Each pod rejoins by IST, not SST, if it lacks fewer than about {fewest_cached} write sets: the donors have cached these."
+        )
+    })
+}

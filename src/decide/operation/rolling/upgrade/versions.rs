@@ -1,0 +1,192 @@
+//! Which version may follow which on a data directory (safety D4).
+
+use crate::decide::rules::operations as rules;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::version::Version;
+
+use super::Upgrade;
+use crate::decide::operation::checks::expected_topology::{ExpectedTopology, responding_server};
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::action_results::ImageTestResult;
+
+/// The version in the tag of an image; `None`: a digest, `latest`, or a series without a patch
+/// level.
+#[must_use]
+pub fn version_from_image_tag(image: &str) -> Option<Version> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    tag.parse().ok()
+}
+
+/// Refuses an image that must not run on these data directories, as far as that is known by now.
+pub fn image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
+    let image = &upgrade.to.image;
+    if let Some(ImageTestResult::Unusable(why)) = &upgrade.image_trial {
+        let summary = format!("{image} cannot be used: its server did not report a version");
+        let refusal = Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]);
+        return Some(refusal);
+    }
+    if let Some(ImageTestResult::MissingGaleraLibrary(path)) = &upgrade.image_trial {
+        let summary = format!(
+            "{image} has no Galera library, so no member of {} could start with it",
+            snapshot.target.name
+        );
+        let because = [
+            format!("wsrep_provider of the members: {path}"),
+            format!("{path} in {image}: no such file"),
+        ];
+        return Some(Refusal::new(&rules::NO_PROVIDER, summary).with_evidence(because));
+    }
+
+    let version = upgrade.target_version()?;
+    let is_upgraded = |ordinal: &Ordinal| {
+        ordinal.0 >= snapshot.objects.stateful_set.start_ordinal + upgrade.to.partition
+    };
+    let members = upgrade
+        .original_versions
+        .iter()
+        .filter(|(ordinal, _)| is_upgraded(ordinal));
+    for (ordinal, original) in members.clone() {
+        if version.series() != original.series() && version < *original {
+            return Some(downgrade_refusal(
+                snapshot,
+                upgrade,
+                &version,
+                (*ordinal, original),
+            ));
+        }
+    }
+
+    let (ordinal, original) = members.min_by(|(_, one), (_, other)| one.cmp(other))?;
+    let skipped = Version::lts_between(original, &version);
+    // In a Galera cluster, members of both versions run side by side meanwhile. A single server or
+    // a replica may skip a series.
+    if skipped.is_empty()
+        || upgrade.allows_lts_skip
+        || !matches!(upgrade.formation, ExpectedTopology::Galera { .. })
+    {
+        return None;
+    }
+
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(*ordinal);
+    let lowest = snapshot.objects.stateful_set.start_ordinal + upgrade.to.partition;
+    let partition = if upgrade.to.partition == 0 {
+        String::new()
+    } else {
+        format!(" --partition {lowest}")
+    };
+    let summary = format!(
+        "{} to {} skips {}: a Galera cluster is upgraded from one long-term series to the next",
+        original.series(),
+        version.series(),
+        skipped.join(" and ")
+    );
+    Some(
+        Refusal::new(&rules::VERSION_PATH, summary)
+            .with_evidence([
+                format!("version of {pod}: {original}"),
+                format!("version of {image}: {version}"),
+            ])
+            .suggest_plugin(&format!(
+                "upgrade {name} --image {image}{partition} --allow-lts-skip"
+            )),
+    )
+}
+
+/// A note on other containers of the pod template that use another tag of the server's image. They
+/// keep it, so their tools may not fit the server.
+pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<String> {
+    let layout = &snapshot.objects.stateful_set.layout;
+    let is_other_tag = |image: &String| {
+        *image != layout.image
+            && *image != upgrade.to.image
+            && image_repository(image) == image_repository(&layout.image)
+    };
+    let others = layout
+        .other_images
+        .iter()
+        .filter(|(_, image)| is_other_tag(image) && upgrade.to.operator_strategy.is_none());
+    let others: Vec<String> = others
+        .map(|(name, image)| format!("{name} ({image})"))
+        .collect();
+
+    (!others.is_empty()).then(|| {
+        format!(
+            "These containers keep their images: {}. Tools of another series, such as mariadb-backup, may not work with the server.",
+            others.join(", ")
+        )
+    })
+}
+
+/// An image without its tag and digest.
+fn image_repository(image: &str) -> &str {
+    let name = image.split('@').next().unwrap_or(image);
+    match name.rsplit_once(':') {
+        // A port belongs to the registry.
+        Some((without_tag, tag)) if !tag.contains('/') => without_tag,
+        _ => name,
+    }
+}
+
+/// The note about replicas that would lose their GTID setting.
+pub fn gtid_reset_note(
+    snapshot: &Snapshot,
+    upgrade: &Upgrade,
+    outdated: &[Ordinal],
+) -> Option<String> {
+    let version = upgrade.target_version().filter(Version::resets_use_gtid)?;
+    let is_affected = |ordinal: &&Ordinal| {
+        responding_server(snapshot, **ordinal)
+            .is_some_and(|server| !server.channels.is_empty() && server.version < version)
+    };
+    let replicas: Vec<String> = outdated
+        .iter()
+        .filter(is_affected)
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+        .collect();
+
+    (!replicas.is_empty()).then(|| {
+        format!(
+            "MariaDB {version} resets MASTER_USE_GTID of a replica to its default when it is upgraded (MDEV-39788, fixed in 12.3.3): \
+             upgrade to a later version, or check Using_Gtid in SHOW REPLICA STATUS on {} afterwards.",
+            replicas.join(", ")
+        )
+    })
+}
+
+/// The refusal to run an older series on data that a newer server has written. Within a series, a
+/// downgrade does no harm.
+fn downgrade_refusal(
+    snapshot: &Snapshot,
+    upgrade: &Upgrade,
+    version: &Version,
+    (ordinal, original): (Ordinal, &Version),
+) -> Refusal {
+    let pod = snapshot.pod_name(ordinal);
+    let image = &upgrade.to.image;
+    let summary = format!(
+        "{pod} runs {original}: a server of {} must not open its data, although it would do so without an error",
+        version.series()
+    );
+    let mut refusal = Refusal::new(&rules::DOWNGRADE, summary).with_evidence([
+        format!("version of {pod}: {original}"),
+        format!("version of {image}: {version}"),
+    ]);
+
+    // Pods that have not been upgraded yet simply stay as they are.
+    let not_upgraded: Vec<String> = upgrade
+        .original_versions
+        .iter()
+        .filter(|(_, own_version)| own_version.series() == version.series())
+        .map(|(ordinal, _)| snapshot.pod_name(*ordinal))
+        .collect();
+    if !not_upgraded.is_empty() {
+        refusal = refusal.with_evidence([format!(
+            "still {}: {}",
+            version.series(),
+            not_upgraded.join(", ")
+        )]);
+    }
+    refusal
+}

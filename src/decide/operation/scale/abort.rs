@@ -1,0 +1,208 @@
+//! Aborts a scale: removes new members again, or starts removed ones again, one at a time.
+
+use std::collections::BTreeSet;
+
+use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, pod_outside_range, reasons_against_stop,
+    wait_decision, wait_for_controller,
+};
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::undo::{
+    describe_range, range_changes_to_revert, step_to_restore_when_scaled,
+};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::health::ensure_members_healthy;
+use super::memo::Scale;
+use super::steps::retain_volumes_step;
+use super::{joiner, scale_out, seeding};
+
+/// The next step in the abort of a scale.
+pub fn plan_scale_abort(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    begun_steps: &[StartedStep],
+) -> Decision {
+    if let Some(wait) = wait_for_controller(snapshot) {
+        return wait;
+    }
+
+    let set = &snapshot.objects.stateful_set;
+    let range_changes =
+        range_changes_to_revert(memo, begun_steps, OrdinalRange::from_stateful_set(set));
+    let current = OrdinalRange::from_stateful_set(set);
+    let state_uuid = scale.state_uuid;
+
+    if range_changes.is_some()
+        && current.end() >= memo.original_range.end()
+        && let Some(step) =
+            state_uuid.and_then(|state_uuid| joiner::deletion_step(snapshot, current, state_uuid))
+    {
+        return Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
+    }
+
+    let removes_newest = range_changes
+        .iter()
+        .flatten()
+        .next()
+        .is_some_and(|(from, to)| to.replicas < from.replicas);
+    let before_removal = state_uuid
+        .filter(|_| removes_newest && pod_outside_range(snapshot, current).is_none())
+        .and_then(|state_uuid| joiner::steps_before_removal(snapshot, current, state_uuid));
+    if before_removal.is_none()
+        && let Some(wait) =
+            wait_before_abort_step(snapshot, scale, begun_steps, range_changes.as_deref())
+    {
+        return wait;
+    }
+
+    // If another client has changed the range, it is left as it is.
+    let range_changes = range_changes.unwrap_or_default();
+    // The volumes of members that are removed again stay, whatever `whenScaled` is by now (safety
+    // B2).
+    let removes_member = range_changes
+        .iter()
+        .any(|(from, to)| to.replicas < from.replicas);
+
+    let mut steps = Vec::new();
+    if removes_member && set.deletes_claims_when_scaled {
+        steps.push(retain_volumes_step());
+    }
+    steps.extend(before_removal.into_iter().flatten());
+    steps.extend(
+        range_changes
+            .into_iter()
+            .map(|(from, to)| revert_range_step(snapshot, scale, from, to)),
+    );
+    steps.extend(joiner::weight_restoration_step(snapshot, begun_steps));
+    steps.extend(seeding::delete_unused_claims_steps(snapshot, scale));
+    steps.extend(step_to_restore_when_scaled(snapshot, begun_steps));
+
+    if steps.is_empty() {
+        Decision::Done
+    } else {
+        Decision::Proceed(Plan {
+            steps,
+            ..Plan::default()
+        })
+    }
+}
+
+/// The wait that is required before the next step of the abort, if any. `range_changes` are the
+/// changes that revert the scale, or `None` if another client has changed the range.
+fn wait_before_abort_step(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    begun_steps: &[StartedStep],
+    range_changes: Option<&[(OrdinalRange, OrdinalRange)]>,
+) -> Option<Decision> {
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    // The retention policy is restored only when all these pods are gone: it would delete their
+    // volumes (safety B2).
+    if let Some(pod) = pod_outside_range(snapshot, current) {
+        return Some(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+    if begun_steps
+        .iter()
+        .all(|step| step.action.range_change().is_none())
+    {
+        return None;
+    }
+
+    let removes_member = range_changes?
+        .first()
+        .is_some_and(|(from, to)| to.replicas < from.replicas);
+    match ensure_members_healthy(snapshot, scale, current) {
+        Ok(()) if removes_member => {
+            let ordinals: BTreeSet<_> = current.ordinals().next_back().into_iter().collect();
+            let leave_mode = if current.replicas == 2 {
+                LeaveMode::Graceful
+            } else {
+                LeaveMode::PossiblyAbrupt
+            };
+            match reasons_against_stop(
+                snapshot,
+                &StopScope {
+                    ordinals,
+                    includes_nodes: false,
+                    tolerated_load: ToleratedLoad::Any,
+                    leave_mode,
+                },
+            ) {
+                Ok(reasons) if reasons.is_empty() => None,
+                Ok(reasons) => Some(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT)),
+                Err(why) => Some(wait_decision(why.to_string(), CONVERGENCE_TIMEOUT)),
+            }
+        }
+        Ok(()) => None,
+        // A pod that never became a member may be removed: that interrupts no transfer and loses no
+        // vote.
+        Err(_)
+            if removes_member
+                && ensure_members_healthy(
+                    snapshot,
+                    scale,
+                    current.with_replicas(current.replicas - 1),
+                )
+                .is_ok() =>
+        {
+            None
+        }
+        Err(why) => Some(wait_decision(why, JOIN_TIMEOUT)),
+    }
+}
+
+fn revert_range_step(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    from: OrdinalRange,
+    to: OrdinalRange,
+) -> Step {
+    let description = if to.replicas > from.replicas {
+        let until = if scale.state_uuid.is_none() {
+            "responds"
+        } else {
+            "is Synced"
+        };
+        format!(
+            "start {} again, and wait until it {until}",
+            snapshot.pod_name(Ordinal(to.start + to.replicas - 1))
+        )
+    } else {
+        format!(
+            "stop {} again, and wait until the others agree that it has left",
+            snapshot.pod_name(Ordinal(to.end()))
+        )
+    };
+
+    Step::new(
+        format!("back to {}", describe_range(to)),
+        description,
+        Action::SetOrdinalRange { from, to },
+    )
+}
+
+/// The range without a new pod that could not be scheduled. It is set after a timeout (safety B7):
+/// otherwise that pod might be scheduled hours later, and join while no command checks it.
+pub fn range_without_unscheduled_pod(snapshot: &Snapshot, memo: &Memo) -> Option<OrdinalRange> {
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let pod = snapshot
+        .members
+        .get(&scale_out::newest_added_ordinal(memo, current)?)?
+        .pod
+        .as_ref()?;
+    pod.unscheduled_reason
+        .is_some()
+        .then(|| current.with_replicas(current.replicas - 1))
+}

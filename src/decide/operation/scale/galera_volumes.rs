@@ -1,0 +1,723 @@
+//! Volumes of earlier Galera members at new ordinals. They are read and compared with the cluster
+//! first, and then reused, deleted, or left as they are (safety D5).
+//!
+//! A server that starts on such a volume joins by IST or by an SST, and an SST erases what was
+//! there without a warning. So a volume that may have data that the cluster lacks is neither reused
+//! nor deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use uuid::Uuid;
+
+use crate::decide::election::{
+    DirectoryTrust, Disqualification, ElectionCandidate, ReportedPosition,
+};
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, galera_state_of, wait_decision,
+};
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, LossToken, Refusal, Step};
+use crate::decide::recover::elect_at_rest;
+use crate::decide::rules::volumes as rules;
+use crate::model::disk::Disk;
+use crate::model::fact::Why;
+use crate::model::galera::is_ist_possible;
+use crate::model::kubernetes::Claim;
+use crate::model::names::Ordinal;
+use crate::model::position::GaleraPosition;
+use crate::model::snapshot::Snapshot;
+use crate::model::wsrep::WsrepStatus;
+
+use super::memo::{ExistingVolumePolicy, Scale, ScaleRequest};
+use super::steps::format_pod_names;
+
+/// What to do with the volumes of earlier Galera members before the first new member starts.
+#[derive(Debug, Default)]
+pub struct StaleVolumePlan {
+    pub steps: Vec<Step>,
+    pub losses: Vec<LossToken>,
+    pub notes: Vec<String>,
+}
+
+/// What a volume has, compared with the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VolumeComparison {
+    /// The volume has no acknowledged data of its own. Holds a description of what it has instead.
+    NoData(&'static str),
+    /// The volume has the cluster's history up to `seqno`.
+    SameHistory { seqno: u64, can_join_by_ist: bool },
+    /// The members have passed this position, but perhaps with other rows. The server on the volume
+    /// of `isolated_member` (this one or another one) was alone in a primary component when it
+    /// ended, and no file shows which servers were in that component before.
+    MayHaveDiverged {
+        uuid: Uuid,
+        seqno: u64,
+        isolated_member: Ordinal,
+    },
+    /// The volume has write sets that the cluster lacks.
+    Ahead { seqno: u64, cluster_seqno: u64 },
+    /// The volume has another state UUID.
+    OtherHistory { uuid: Uuid, seqno: Option<u64> },
+    /// The contents of the volume are unknown. Holds the reason.
+    Unknown(String),
+}
+
+/// The state of the running members, with which a volume is compared.
+pub struct MemberStates<'a> {
+    pub state_uuid: Uuid,
+    /// The highest seqno that a member has committed.
+    pub highest_seqno: u64,
+    pub donors: Vec<&'a WsrepStatus>,
+}
+
+impl<'a> MemberStates<'a> {
+    fn from_snapshot(
+        snapshot: &'a Snapshot,
+        state_uuid: Uuid,
+        current: OrdinalRange,
+    ) -> Result<Self, Why> {
+        let donors: Vec<&WsrepStatus> = current
+            .ordinals()
+            .filter_map(|ordinal| galera_state_of(snapshot, ordinal))
+            .map(|galera| &galera.status)
+            .collect();
+        let highest_seqno = donors.iter().filter_map(|donor| donor.last_committed).max();
+        let highest_seqno = highest_seqno
+            .ok_or_else(|| Why::Failed("no member reports its last committed seqno".to_owned()))?;
+
+        Ok(Self {
+            state_uuid,
+            highest_seqno,
+            donors,
+        })
+    }
+}
+
+/// Compares one data directory with the cluster. `isolated_member` is the ordinal whose server [was
+/// alone](Disk::was_alone): this one, or another one with the same history.
+pub fn compare_volume(
+    candidate: &ElectionCandidate,
+    isolated_member: Option<Ordinal>,
+    members: &MemberStates<'_>,
+) -> VolumeComparison {
+    let bars: &[Disqualification] = if let DirectoryTrust::Disqualified(bars) = &candidate.trust {
+        bars
+    } else {
+        &[]
+    };
+
+    if let DirectoryTrust::Unread(why) = &candidate.trust {
+        return VolumeComparison::Unknown(why.to_string());
+    }
+    if !candidate.may_have_unique_data() {
+        let is_incomplete_sst = bars.iter().any(|bar| {
+            matches!(
+                bar,
+                Disqualification::InterruptedTransfer(_) | Disqualification::EmptyGrastate
+            )
+        });
+        return VolumeComparison::NoData(if is_incomplete_sst {
+            "an incomplete SST"
+        } else {
+            "no database"
+        });
+    }
+
+    let volume_position = candidate.known_position();
+    if let Some(uuid) = candidate
+        .state_uuids
+        .iter()
+        .find(|uuid| **uuid != members.state_uuid)
+    {
+        return VolumeComparison::OtherHistory {
+            uuid: *uuid,
+            seqno: volume_position
+                .filter(|position| position.uuid == *uuid)
+                .map(|position| position.seqno),
+        };
+    }
+
+    match (&candidate.position, volume_position, isolated_member) {
+        (_, Some(position), _) if position.seqno > members.highest_seqno => {
+            VolumeComparison::Ahead {
+                seqno: position.seqno,
+                cluster_seqno: members.highest_seqno,
+            }
+        }
+        (_, Some(position), Some(isolated_member)) => VolumeComparison::MayHaveDiverged {
+            uuid: position.uuid,
+            seqno: position.seqno,
+            isolated_member,
+        },
+        (_, Some(reported), None) => {
+            let position = GaleraPosition {
+                uuid: reported.uuid,
+                seqno: Some(reported.seqno),
+                gtid: None,
+            };
+            let has_ist_donor = members
+                .donors
+                .iter()
+                .any(|donor| is_ist_possible(&position, donor) == Some(true));
+            VolumeComparison::SameHistory {
+                seqno: reported.seqno,
+                can_join_by_ist: has_ist_donor && bars.is_empty(),
+            }
+        }
+        (ReportedPosition::Unknown(why), None, _) => VolumeComparison::Unknown(why.clone()),
+        (_, None, _) => {
+            VolumeComparison::Unknown("its database was never part of a Galera cluster".to_owned())
+        }
+    }
+}
+
+/// The bound PVCs at the new ordinals that this operation has not created, by ordinal.
+fn find_stale_claims<'a>(
+    snapshot: &'a Snapshot,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let new_ordinals =
+        current.end().max(scale.highest_end)..current.with_replicas(scale.replicas).end();
+
+    let mut by_ordinal: BTreeMap<Ordinal, Vec<&Claim>> = BTreeMap::new();
+    for claim in snapshot.objects.claims.known().map_err(Clone::clone)? {
+        if let Some(ordinal) = set
+            .ordinal_of_claim(&claim.name)
+            .filter(|ordinal| new_ordinals.contains(&ordinal.0))
+            && claim.volume_name.is_some()
+            && set
+                .server_claim_names(ordinal)
+                .any(|name| name == claim.name)
+        {
+            by_ordinal.entry(ordinal).or_default().push(claim);
+        }
+    }
+    Ok(by_ordinal)
+}
+
+/// Records the volumes that exist when the operation begins. Refuses if no flag says what becomes
+/// of them.
+pub fn record_stale_claims(
+    snapshot: &Snapshot,
+    request: &ScaleRequest,
+    scale: &mut Scale,
+    current: OrdinalRange,
+) -> Result<Option<Refusal>, Why> {
+    let stale_claims = find_stale_claims(snapshot, scale, current)?;
+    if stale_claims.is_empty() {
+        return Ok(None);
+    }
+    if scale.existing_volumes == ExistingVolumePolicy::Refuse {
+        return Ok(Some(existing_volumes_refusal(
+            snapshot,
+            request,
+            &stale_claims,
+        )));
+    }
+
+    let expected_count = |ordinal: &Ordinal| {
+        snapshot
+            .objects
+            .stateful_set
+            .server_claim_names(*ordinal)
+            .count()
+    };
+    if let Some((ordinal, existing_claims)) = stale_claims
+        .iter()
+        .find(|(ordinal, claims)| claims.len() < expected_count(ordinal))
+    {
+        // A helper pod that reads them would wait for the missing ones.
+        let pod = snapshot.pod_name(*ordinal);
+        let summary = format!("only some of the PVCs of {pod} exist, so its data cannot be read");
+        let because = existing_claims
+            .iter()
+            .map(|claim| format!("PVC of {pod}: {}", claim.name));
+        return Ok(Some(
+            Refusal::new(&rules::STALE_VOLUME, summary)
+                .with_evidence(because)
+                .suggest_kubectl("get pvc"),
+        ));
+    }
+
+    scale.stale_claims = stale_claims
+        .values()
+        .flatten()
+        .map(|claim| (claim.name.clone(), claim.uid.clone()))
+        .collect();
+    Ok(None)
+}
+
+impl Scale {
+    /// Adds the volumes that have appeared since the operation began, when it is resumed. They have
+    /// to be read as well, because other clients may have run servers on them. Volumes of the
+    /// `seeded` ordinals are skipped, because this operation creates them itself. Returns whether
+    /// any were added.
+    pub fn adopt_new_claims(&mut self, snapshot: &Snapshot, seeded: &BTreeSet<Ordinal>) -> bool {
+        // Without a flag, such volumes are refused.
+        if self.existing_volumes == ExistingVolumePolicy::Refuse {
+            return false;
+        }
+        let Ok(stale_claims) = find_stale_claims(
+            snapshot,
+            self,
+            OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set),
+        ) else {
+            return false;
+        };
+
+        let others = stale_claims
+            .iter()
+            .filter(|(ordinal, _)| !seeded.contains(ordinal))
+            .flat_map(|(_, claims)| claims);
+        let unknown = others.filter(|claim| self.stale_claims.get(&claim.name) != Some(&claim.uid));
+        let unknown: BTreeMap<String, String> = unknown
+            .map(|claim| (claim.name.clone(), claim.uid.clone()))
+            .collect();
+
+        let has_new_claims = !unknown.is_empty();
+        self.stale_claims.extend(unknown);
+        has_new_claims
+    }
+}
+
+fn existing_volumes_refusal(
+    snapshot: &Snapshot,
+    request: &ScaleRequest,
+    stale_claims: &BTreeMap<Ordinal, Vec<&Claim>>,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    let pods = format_pod_names(snapshot, stale_claims.keys().copied());
+    let summary = format!(
+        "volumes of the earlier members {pods} still exist, and new members would start on their data"
+    );
+    let because = stale_claims.values().flatten().map(|claim| {
+        let size = claim
+            .capacity
+            .as_ref()
+            .map_or_else(String::new, |capacity| format!(", {capacity}"));
+        format!("PVC {}: {}{size}", claim.name, claim.phase)
+    });
+    let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence(because);
+
+    let command_line = |existing_volumes| {
+        format!(
+            "scale {name}{}",
+            ScaleRequest {
+                existing_volumes,
+                ..request.clone()
+            }
+            .command_line_flags()
+        )
+    };
+    refusal
+        .suggest_plugin(&command_line(ExistingVolumePolicy::Reuse))
+        .suggest_plugin(&command_line(ExistingVolumePolicy::Prune))
+}
+
+/// Plans what to do with the volumes of earlier members before the next member starts. The inner
+/// `Err` is a wait or a refusal.
+pub fn plan_stale_volumes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<Result<StaleVolumePlan, Decision>, Why> {
+    let (claims, Some(state_uuid)) = (
+        find_stale_claims(snapshot, scale, current)?,
+        scale.state_uuid,
+    ) else {
+        return Ok(Ok(StaleVolumePlan::default()));
+    };
+
+    let unexpected_claim = claims
+        .values()
+        .flatten()
+        .find(|claim| scale.stale_claims.get(&claim.name) != Some(&claim.uid));
+    if let Some(claim) = unexpected_claim {
+        let summary = format!("PVC {} did not exist when this operation began", claim.name);
+        let name = &snapshot.target.name;
+        let refusal = Refusal::new(&rules::STALE_VOLUME, summary)
+            .with_evidence([format!("metadata.uid: {}", claim.uid)]);
+        let can_resume = scale.existing_volumes != ExistingVolumePolicy::Refuse;
+        // A resumed operation reads the new volume.
+        let refusal = if can_resume {
+            refusal.suggest_plugin(&format!("operation resume {name}"))
+        } else {
+            refusal
+        };
+        return Ok(Err(Decision::Refuse(
+            refusal.suggest_plugin(&format!("operation abort {name}")),
+        )));
+    }
+
+    if let Some(claim) = claims
+        .values()
+        .flatten()
+        .find(|claim| claim.deletion_timestamp.is_some())
+    {
+        return Ok(Err(wait_decision(
+            format!("PVC {} is being deleted", claim.name),
+            CONVERGENCE_TIMEOUT,
+        )));
+    }
+    if claims.is_empty() {
+        return Ok(Ok(StaleVolumePlan::default()));
+    }
+
+    let delete_steps = || {
+        claims
+            .values()
+            .flatten()
+            .filter(|_| scale.existing_volumes == ExistingVolumePolicy::Prune)
+            .map(|claim| delete_claim_step(claim))
+    };
+    let steps: Vec<Step> = read_volumes_steps(snapshot, memo, &claims)
+        .into_iter()
+        .chain(delete_steps())
+        .collect();
+    if steps.len() > delete_steps().count() {
+        let losses = scale
+            .accepted_losses()
+            .map(|accepted_loss| LossToken(accepted_loss.to_owned()))
+            .collect();
+        return Ok(Ok(StaleVolumePlan {
+            steps,
+            losses,
+            notes: vec![volumes_to_read_note(snapshot, scale, &claims)],
+        }));
+    }
+
+    let members = MemberStates::from_snapshot(snapshot, state_uuid, current)?;
+    let files = files_on_claims(memo, &claims);
+    let election = elect_at_rest(snapshot, &files, &memo.recovery.recovered_positions);
+    let was_alone = |ordinal: &Ordinal| {
+        let candidate = &election.candidates[ordinal];
+        files[ordinal].was_sole_member()
+            && candidate.may_have_unique_data()
+            && candidate.state_uuids.contains(&state_uuid)
+    };
+    let first_isolated = files.keys().copied().find(was_alone);
+
+    let compare = |(ordinal, candidate): (&Ordinal, &ElectionCandidate)| {
+        let isolated_member = if was_alone(ordinal) {
+            Some(*ordinal)
+        } else {
+            first_isolated
+        };
+        (
+            *ordinal,
+            compare_volume(candidate, isolated_member, &members),
+        )
+    };
+    let comparisons: BTreeMap<Ordinal, VolumeComparison> =
+        election.candidates.iter().map(compare).collect();
+
+    let losses: Vec<LossToken> = comparisons
+        .iter()
+        .filter_map(|(ordinal, comparison)| volume_loss(snapshot, *ordinal, comparison))
+        .collect();
+    if let Some(refusal) = volume_ahead_refusal(snapshot, &comparisons, state_uuid)
+        .or_else(|| foreign_data_refusal(snapshot, scale, &comparisons, &losses))
+    {
+        return Ok(Err(Decision::Refuse(refusal)));
+    }
+
+    let notes = comparisons
+        .iter()
+        .map(|(ordinal, comparison)| {
+            describe_volume(
+                &snapshot.pod_name(*ordinal),
+                comparison,
+                scale.existing_volumes,
+            )
+        })
+        .collect();
+    Ok(Ok(StaleVolumePlan {
+        steps,
+        losses,
+        notes,
+    }))
+}
+
+fn files_on_claims(
+    memo: &Memo,
+    claims: &BTreeMap<Ordinal, Vec<&Claim>>,
+) -> BTreeMap<Ordinal, Disk> {
+    let files = memo
+        .recovery
+        .data_directories
+        .iter()
+        .filter(|(ordinal, _)| claims.contains_key(ordinal));
+    files
+        .map(|(ordinal, disk)| (*ordinal, disk.clone()))
+        .collect()
+}
+
+/// The steps that read the volumes that were not read yet, and then recover positions that the
+/// files do not contain. All volumes are read first (safety A4).
+fn read_volumes_steps(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    claims: &BTreeMap<Ordinal, Vec<&Claim>>,
+) -> Vec<Step> {
+    let recover_description = "recover positions that the files do not contain, with `mariadbd --wsrep-recover` in helper pods";
+    let recover_step = |datadirs| {
+        Step::new(
+            "recover positions",
+            recover_description,
+            Action::RecoverPositions { datadirs },
+        )
+    };
+
+    let unread: Vec<Ordinal> = claims
+        .keys()
+        .copied()
+        .filter(|ordinal| !memo.recovery.data_directories.contains_key(ordinal))
+        .collect();
+    if !unread.is_empty() {
+        let pods = format_pod_names(snapshot, unread.iter().copied());
+        let description = format!(
+            "read the state files on the volumes of {pods} with helper pods that mount them read-only"
+        );
+        let read = Step::new(
+            "read the state files",
+            description,
+            Action::ReadDataDirectories { ordinals: unread },
+        );
+        return vec![read, recover_step(BTreeMap::new())];
+    }
+
+    let election = elect_at_rest(
+        snapshot,
+        &files_on_claims(memo, claims),
+        &memo.recovery.recovered_positions,
+    );
+    let needing_recovery = election.candidates.iter().filter(|(_, candidate)| {
+        candidate.may_have_unknown_data()
+            && !candidate.was_recovery_tried
+            && !matches!(candidate.trust, DirectoryTrust::Unread(_))
+    });
+    let datadirs: BTreeMap<Ordinal, String> = needing_recovery
+        .filter_map(|(ordinal, _)| {
+            Some((
+                *ordinal,
+                memo.recovery.data_directories.get(ordinal)?.datadir.clone(),
+            ))
+        })
+        .collect();
+
+    if datadirs.is_empty() {
+        Vec::new()
+    } else {
+        vec![recover_step(datadirs)]
+    }
+}
+
+pub(super) fn delete_claim_step(claim: &Claim) -> Step {
+    let description = format!(
+        "delete PVC {}: its data is lost unless the reclaim policy of its volume is Retain",
+        claim.name
+    );
+    let action = Action::DeletePvc {
+        name: claim.name.clone(),
+        uid: claim.uid.clone(),
+    };
+    Step::new(format!("delete {}", claim.name), description, action).into_irreversible()
+}
+
+/// The loss of the data on a volume that the members may lack. Spelled as `--accept-data-loss`
+/// requires.
+fn volume_loss(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    comparison: &VolumeComparison,
+) -> Option<LossToken> {
+    let name = snapshot.pod_name(ordinal);
+    match comparison {
+        VolumeComparison::OtherHistory { uuid, seqno } => {
+            let seqno = seqno.map_or_else(|| "unknown".to_owned(), |seqno| seqno.to_string());
+            Some(LossToken(format!("{name}:{uuid}:{seqno}")))
+        }
+        VolumeComparison::MayHaveDiverged { uuid, seqno, .. } => {
+            Some(LossToken(format!("{name}:{uuid}:{seqno}")))
+        }
+        VolumeComparison::Unknown(_) => Some(LossToken(format!("{name}:unknown:unknown"))),
+        VolumeComparison::NoData(_)
+        | VolumeComparison::SameHistory { .. }
+        | VolumeComparison::Ahead { .. } => None,
+    }
+}
+
+/// Refuses if a volume has rows of the cluster's own history that no member has. No flag accepts
+/// their loss.
+fn volume_ahead_refusal(
+    snapshot: &Snapshot,
+    comparisons: &BTreeMap<Ordinal, VolumeComparison>,
+    state_uuid: Uuid,
+) -> Option<Refusal> {
+    let because: Vec<String> = comparisons
+        .iter()
+        .filter_map(|(ordinal, comparison)| match comparison {
+            VolumeComparison::Ahead {
+                seqno,
+                cluster_seqno,
+            } => Some(format!(
+                "write sets {} to {seqno} of {state_uuid}: only on the volume of {}",
+                cluster_seqno + 1,
+                snapshot.pod_name(*ordinal)
+            )),
+            _ => None,
+        })
+        .collect();
+    let pods = format_pod_names(
+        snapshot,
+        comparisons
+            .iter()
+            .filter(|(_, comparison)| matches!(comparison, VolumeComparison::Ahead { .. }))
+            .map(|(ordinal, _)| *ordinal),
+    );
+
+    (!because.is_empty()).then(|| {
+        let name = &snapshot.target.name;
+        let summary =
+            format!("the volume of {pods} is ahead of {name}: it has rows that no member has");
+        Refusal::new(&rules::VOLUME_AHEAD, summary)
+            .with_evidence(because)
+            .suggest_plugin(&format!("operation abort {name}"))
+    })
+}
+
+/// Refuses if a volume may have data that an SST or its deletion would erase for good, or that an
+/// IST would keep beside different rows of the cluster.
+fn foreign_data_refusal(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    comparisons: &BTreeMap<Ordinal, VolumeComparison>,
+    losses: &[LossToken],
+) -> Option<Refusal> {
+    let accepted_losses: BTreeSet<&str> = scale.accepted_losses().collect();
+    if losses.is_empty()
+        || scale.existing_volumes == ExistingVolumePolicy::Prune
+            && losses
+                .iter()
+                .all(|loss| accepted_losses.contains(loss.0.as_str()))
+    {
+        return None;
+    }
+
+    let is_loss = |comparison: &&VolumeComparison| {
+        matches!(
+            comparison,
+            VolumeComparison::OtherHistory { .. }
+                | VolumeComparison::MayHaveDiverged { .. }
+                | VolumeComparison::Unknown(_)
+        )
+    };
+    let because = comparisons.iter().filter(|(_, comparison)| is_loss(comparison)).map(|(ordinal, comparison)| {
+        let pod = snapshot.pod_name(*ordinal);
+        match comparison {
+            VolumeComparison::Unknown(why) => format!("the contents of the volume of {pod} are unknown: {why}"),
+            VolumeComparison::MayHaveDiverged { uuid, seqno, isolated_member } if isolated_member != ordinal => format!(
+                "the server on the volume of {} was alone in a primary component when it ended, and that of {pod}, at {uuid}:{seqno}, may \
+                 have been with it before: the same positions may have other rows",
+                snapshot.pod_name(*isolated_member)
+            ),
+            VolumeComparison::MayHaveDiverged { uuid, seqno, .. } => format!(
+                "the server on the volume of {pod} was alone in a primary component when it ended, at {uuid}:{seqno}, and the others \
+                 continued without it: the same positions may have other rows"
+            ),
+            _ => format!(
+                "another state UUID on the volume of {pod}: {}",
+                volume_loss(snapshot, *ordinal, comparison).unwrap_or(LossToken(String::new())).0
+            ),
+        }
+    });
+    let pods = format_pod_names(
+        snapshot,
+        comparisons
+            .iter()
+            .filter(|(_, comparison)| is_loss(comparison))
+            .map(|(ordinal, _)| *ordinal),
+    );
+
+    let name = &snapshot.target.name;
+    let consequence = match scale.existing_volumes {
+        ExistingVolumePolicy::Prune => "it would be deleted",
+        ExistingVolumePolicy::Reuse | ExistingVolumePolicy::Refuse => {
+            "a new member would erase it, or keep rows that no other member has"
+        }
+    };
+    let summary =
+        format!("the volume of {pods} may have data that {name} never had, and {consequence}");
+    Some(
+        Refusal::new(&rules::VOLUME_FOREIGN, summary)
+            .with_evidence(because)
+            .suggest_plugin(&format!("operation abort {name}"))
+            .suggest_plugin(&accept_loss_command(name, scale, losses)),
+    )
+}
+
+/// The arguments of the `scale` command that accepts these losses.
+pub(super) fn accept_loss_command(name: &str, scale: &Scale, losses: &[LossToken]) -> String {
+    format!(
+        "scale {name} --replicas {} --prune-pvcs --accept-data-loss={}",
+        scale.replicas,
+        LossToken::join(losses).0
+    )
+}
+
+fn volumes_to_read_note(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    claims: &BTreeMap<Ordinal, Vec<&Claim>>,
+) -> String {
+    let pods = format_pod_names(snapshot, claims.keys().copied());
+    let name = &snapshot.target.name;
+    let outcome = match scale.existing_volumes {
+        ExistingVolumePolicy::Prune => format!(
+            "deleted only if they have nothing that {name} lacks, or if their loss was accepted"
+        ),
+        ExistingVolumePolicy::Reuse | ExistingVolumePolicy::Refuse => {
+            format!("reused only if they have nothing that {name} lacks")
+        }
+    };
+    format!("The volumes of {pods} are read first, and {outcome}.")
+}
+
+fn describe_volume(
+    pod: &str,
+    comparison: &VolumeComparison,
+    volumes: ExistingVolumePolicy,
+) -> String {
+    let contents = match comparison {
+        VolumeComparison::NoData(contents) => (*contents).to_owned(),
+        VolumeComparison::SameHistory { seqno, .. } => {
+            format!("the same history up to {seqno}, and nothing that the others lack")
+        }
+        VolumeComparison::Ahead { .. }
+        | VolumeComparison::MayHaveDiverged { .. }
+        | VolumeComparison::OtherHistory { .. }
+        | VolumeComparison::Unknown(_) => "data whose loss was accepted".to_owned(),
+    };
+
+    match (volumes, comparison) {
+        (ExistingVolumePolicy::Prune, _) => format!("The volume of {pod} has {contents}."),
+        (
+            _,
+            VolumeComparison::SameHistory {
+                can_join_by_ist: true,
+                ..
+            },
+        ) => {
+            format!(
+                "The volume of {pod} has {contents}: {pod} joins by IST, as long as a donor has the missing write sets."
+            )
+        }
+        _ => {
+            format!("The volume of {pod} has {contents}: {pod} receives an SST, which replaces it.")
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Checks that all members are present and healthy.
+
+use crate::decide::operation::checks::gates::verify_component_allowing_arbitrator;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+use super::memo::Scale;
+use super::seeding;
+
+/// Checks that exactly the members of `range` form the cluster, apart from an arbitrator.
+pub(super) fn ensure_members_healthy(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    range: OrdinalRange,
+) -> Result<(), String> {
+    if let Some(state_uuid) = scale.state_uuid {
+        return verify_component_allowing_arbitrator(
+            snapshot,
+            &range.ordinals().collect(),
+            state_uuid,
+        );
+    }
+    if let Some(seeding) = scale
+        .seeding
+        .as_ref()
+        .filter(|_| range == OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set))
+    {
+        return seeding::ensure_new_replicas_caught_up(snapshot, seeding);
+    }
+
+    for ordinal in range.ordinals() {
+        let name = snapshot.pod_name(ordinal);
+        let member = snapshot
+            .members
+            .get(&ordinal)
+            .ok_or_else(|| format!("{name} has no pod yet"))?;
+        member
+            .server
+            .known()
+            .map_err(|why| format!("{name}: {why}"))?;
+    }
+    Ok(())
+}

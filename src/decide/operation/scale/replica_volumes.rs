@@ -1,0 +1,339 @@
+//! Volumes of earlier replicas at the ordinals of new ones. They are read first and compared with
+//! what every server has logged. Then they are reused, deleted, or left as they are (safety D5). A
+//! replica that stops cleanly writes the last positions of its binary log beside it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, LossToken, Refusal, Step};
+use crate::decide::rules::volumes as rules;
+use crate::decide::volumes::logs::BinlogHistory;
+use crate::model::disk::Disk;
+use crate::model::fact::Why;
+use crate::model::kubernetes::Claim;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::volumes::StoredData;
+
+use super::galera_volumes;
+use super::memo::{ExistingVolumePolicy, Scale, ScaleRequest};
+use super::steps::format_pod_names;
+
+/// What to do with the volumes of earlier replicas before the next replica starts.
+#[derive(Debug, Default)]
+pub struct ReplicaVolumePlan {
+    pub steps: Vec<Step>,
+    /// Replicas that continue with the data on their old volume.
+    pub reused_ordinals: BTreeSet<Ordinal>,
+    pub losses: Vec<LossToken>,
+    pub notes: Vec<String>,
+}
+
+/// Why a volume must not be reused or deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct VolumeObjection {
+    why: String,
+    /// What would be lost with the volume, spelled as `--accept-data-loss` requires. `None`: the
+    /// volume is not to be deleted.
+    loss: Option<LossToken>,
+}
+
+/// Whether every new ordinal has its volumes already.
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn all_new_volumes_exist(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    replicas: u32,
+) -> Result<bool, Why> {
+    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let set = &snapshot.objects.stateful_set;
+    let has_volume = |name: String| {
+        claims
+            .iter()
+            .any(|claim| claim.name == name && claim.volume_name.is_some())
+    };
+    Ok((current.end()..current.with_replicas(replicas).end())
+        .all(|ordinal| set.claim_names(Ordinal(ordinal)).all(has_volume)))
+}
+
+/// Refuses, before anything is changed, to start replicas on volumes that cannot be checked. The
+/// printed `kubectl scale` starts them as they are.
+pub fn uncheckable_volumes_refusal(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    request: &ScaleRequest,
+) -> Result<Option<Refusal>, Why> {
+    if request.existing_volumes != ExistingVolumePolicy::Reuse
+        || !all_new_volumes_exist(snapshot, current, request.replicas)?
+    {
+        return Ok(None);
+    }
+    let Err(why) = BinlogHistory::from_snapshot(snapshot)? else {
+        return Ok(None);
+    };
+
+    let name = &snapshot.target.name;
+    let pods = format_pod_names(
+        snapshot,
+        (current.end()..current.with_replicas(request.replicas).end()).map(Ordinal),
+    );
+    let summary = format!(
+        "the volumes of {pods} cannot be checked, so no replica of {name} is started on them"
+    );
+    let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence([
+        why,
+        format!("if {pods} replicated from this primary when they stopped, Kubernetes can start them as they are"),
+    ]);
+    Ok(Some(refusal.suggest_kubectl(&format!(
+        "scale statefulset/{name} --replicas={}",
+        request.replicas
+    ))))
+}
+
+/// Plans what to do with the volumes of earlier replicas. The inner `Err` is a wait or a refusal.
+pub fn plan_replica_volumes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<Result<ReplicaVolumePlan, Decision>, Why> {
+    let claims = leftover_replica_claims(snapshot, scale, current)?;
+    if let Some(claim) = claims
+        .values()
+        .flatten()
+        .find(|claim| claim.deletion_timestamp.is_some())
+    {
+        return Ok(Err(wait_decision(
+            format!("PVC {} is being deleted", claim.name),
+            CONVERGENCE_TIMEOUT,
+        )));
+    }
+
+    // A server of this operation has already run on the volumes below `highest_end`.
+    let (reused_ordinals, unchecked_ordinals): (BTreeSet<Ordinal>, BTreeSet<Ordinal>) = claims
+        .keys()
+        .partition(|ordinal| ordinal.0 < scale.highest_end);
+    let mut volume_plan = ReplicaVolumePlan {
+        reused_ordinals,
+        ..ReplicaVolumePlan::default()
+    };
+    if unchecked_ordinals.is_empty() {
+        return Ok(Ok(volume_plan));
+    }
+
+    let pods = format_pod_names(snapshot, unchecked_ordinals.iter().copied());
+    let unread: Vec<Ordinal> = unchecked_ordinals
+        .iter()
+        .copied()
+        .filter(|ordinal| !memo.recovery.data_directories.contains_key(ordinal))
+        .collect();
+    if unread.is_empty() {
+        let binlog_history = BinlogHistory::from_snapshot(snapshot)?;
+        let results = unchecked_ordinals.iter().map(|ordinal| {
+            let files = &memo.recovery.data_directories[ordinal];
+            (
+                *ordinal,
+                check_replica_volume(
+                    &snapshot.pod_name(*ordinal),
+                    original_claim_uid(snapshot, scale, *ordinal),
+                    files,
+                    &binlog_history,
+                    scale.existing_volumes,
+                ),
+            )
+        });
+
+        let objections: Vec<(Ordinal, VolumeObjection)> = results
+            .filter_map(|(ordinal, result)| Some((ordinal, result.err()?)))
+            .collect();
+        let losses: Vec<LossToken> = objections
+            .iter()
+            .filter_map(|(_, objection)| objection.loss.clone())
+            .collect();
+        let is_accepted = |loss: &LossToken| {
+            scale
+                .accepted_losses()
+                .any(|accepted_loss| accepted_loss == loss.0)
+        };
+        if losses.len() < objections.len() || !losses.iter().all(is_accepted) {
+            return Ok(Err(Decision::Refuse(unsafe_volumes_refusal(
+                snapshot,
+                scale,
+                &objections,
+                &losses,
+            ))));
+        }
+        volume_plan.losses = losses;
+    } else {
+        let description = format!(
+            "read the files on the volumes of {pods} with helper pods that mount them read-only"
+        );
+        volume_plan.steps.push(Step::new(
+            "read the state files",
+            description,
+            Action::ReadDataDirectories { ordinals: unread },
+        ));
+        volume_plan.losses = scale
+            .accepted_losses()
+            .map(|accepted_loss| LossToken(accepted_loss.to_owned()))
+            .collect();
+        volume_plan.notes.push(format!(
+            "The operation ends there if the volumes of {pods} may have transactions that a server lacks, and their loss was not accepted."
+        ));
+    }
+
+    if scale.existing_volumes == ExistingVolumePolicy::Prune {
+        volume_plan.steps.extend(
+            unchecked_ordinals
+                .iter()
+                .flat_map(|ordinal| &claims[ordinal])
+                .map(|claim| reversible_delete_claim_step(claim)),
+        );
+    } else {
+        volume_plan.notes.push(format!(
+            "On its old volume, a replica fetches what was written since it stopped ({pods}). If the primary has purged these binary logs \
+             (error 1236), the operation ends, and `operation abort` removes the replica again."
+        ));
+        volume_plan.reused_ordinals.extend(unchecked_ordinals);
+    }
+
+    Ok(Ok(volume_plan))
+}
+
+/// The step that deletes a PVC. The number of replicas can still be reverted afterwards, although
+/// the volume is gone.
+fn reversible_delete_claim_step(claim: &Claim) -> Step {
+    let step = galera_volumes::delete_claim_step(claim);
+    Step {
+        is_irreversible: false,
+        ..step
+    }
+}
+
+/// The PVCs that existed at the new ordinals when the operation began, by ordinal.
+fn leftover_replica_claims<'a>(
+    snapshot: &'a Snapshot,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let new_ordinals = current.end()..current.with_replicas(scale.replicas).end();
+
+    let mut by_ordinal: BTreeMap<Ordinal, Vec<&Claim>> = BTreeMap::new();
+    for claim in snapshot.objects.claims.known().map_err(Clone::clone)? {
+        if let Some(ordinal) = set
+            .ordinal_of_claim(&claim.name)
+            .filter(|ordinal| new_ordinals.contains(&ordinal.0))
+            && scale.stale_claims.get(&claim.name) == Some(&claim.uid)
+        {
+            by_ordinal.entry(ordinal).or_default().push(claim);
+        }
+    }
+    Ok(by_ordinal)
+}
+
+/// The uid of the first PVC of an ordinal when the operation began, even if that PVC is deleted by
+/// now.
+fn original_claim_uid<'a>(snapshot: &Snapshot, scale: &'a Scale, ordinal: Ordinal) -> &'a str {
+    let set = &snapshot.objects.stateful_set;
+    let first = scale
+        .stale_claims
+        .iter()
+        .find(|(name, _)| set.ordinal_of_claim(name) == Some(ordinal));
+    first.map_or("", |(_, uid)| uid.as_str())
+}
+
+/// Checks that no data is lost if a server continues on the volume, or if the volume is deleted.
+///
+/// # Errors
+/// Why data may be lost.
+fn check_replica_volume(
+    pod: &str,
+    uid: &str,
+    files: &Disk,
+    binlog_history: &Result<BinlogHistory, String>,
+    volumes: ExistingVolumePolicy,
+) -> Result<(), VolumeObjection> {
+    let is_reused = volumes == ExistingVolumePolicy::Reuse;
+    // No loss can be accepted for a volume that is reused: what only this volume has would return
+    // with the replica.
+    let objection = |why: String, lost_data: &str| VolumeObjection {
+        why,
+        loss: (!is_reused).then(|| LossToken(format!("{pod}:{lost_data}"))),
+    };
+    let unknown = |why: &str| {
+        objection(
+            format!("its contents are unknown: {why}"),
+            &format!("unknown:{uid}"),
+        )
+    };
+
+    match StoredData::from_stopped_server(files) {
+        StoredData::Empty if is_reused => Err(objection(
+            "it is empty: a server would start on it without data".to_owned(),
+            "",
+        )),
+        StoredData::Empty => Ok(()),
+        StoredData::Unknown(why) => Err(unknown(&why)),
+        StoredData::GaleraShutdown { uuid, seqno, .. } => Err(objection(
+            format!("it was used by a Galera member, at {uuid}:{seqno}"),
+            &format!("{uuid}:{seqno}"),
+        )),
+        StoredData::BinlogShutdown(_) if is_reused && !files.has_replication_source => {
+            let why = "its server has no replication source (no master.info of the default connection): it may have been a primary";
+            Err(objection(why.to_owned(), ""))
+        }
+        StoredData::BinlogShutdown(found) => {
+            let binlog_history = binlog_history.as_ref().map_err(|why| unknown(why))?;
+            let state = binlog_history
+                .final_log_state(pod, &found)
+                .map_err(|why| unknown(&why))?;
+            let lacking: Vec<String> = binlog_history.missing_ranges(state).into_iter().collect();
+            if lacking.is_empty() {
+                return Ok(());
+            }
+            let why = "its log has transactions that the primary has not logged or a replica has not reached";
+            Err(objection(
+                format!("{why}: {}", lacking.join(", ")),
+                &lacking.join("+"),
+            ))
+        }
+    }
+}
+
+fn unsafe_volumes_refusal(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    objections: &[(Ordinal, VolumeObjection)],
+    losses: &[LossToken],
+) -> Refusal {
+    let name = &snapshot.target.name;
+    let pods = format_pod_names(snapshot, objections.iter().map(|(ordinal, _)| *ordinal));
+    let summary = format!(
+        "the volumes of {pods} are left as they are, and no replica of {name} is started on them"
+    );
+    let because = objections.iter().map(|(ordinal, objection)| {
+        format!(
+            "volume of {}: {}",
+            snapshot.pod_name(*ordinal),
+            objection.why
+        )
+    });
+
+    // `pvc prune` and another `scale` are refused until this operation is aborted.
+    let refusal = Refusal::new(&rules::STALE_VOLUME, summary)
+        .with_evidence(because)
+        .suggest_plugin(&format!("operation abort {name}"));
+    if losses.is_empty() {
+        refusal.suggest_plugin(&format!("pvc prune {name}"))
+    } else {
+        refusal.suggest_plugin(&galera_volumes::accept_loss_command(name, scale, losses))
+    }
+}
+
+#[cfg(test)]
+mod tests;

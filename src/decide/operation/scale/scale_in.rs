@@ -1,0 +1,304 @@
+//! Removes members: the highest ordinal first, and none that the others need (safety D1, D2).
+
+use std::collections::BTreeSet;
+
+use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, reasons_against_stop, wait_decision,
+};
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::rules::operations as rules;
+use crate::decide::volumes::logs::BinlogHistory;
+use crate::model::fact::Why;
+use crate::model::galera::GaleraComponents;
+use crate::model::names::Ordinal;
+use crate::model::quorum::Quorum;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+use super::health::ensure_members_healthy;
+use super::memo::Scale;
+use super::steps::{fault_tolerance_note, format_pod_names, with_retention_steps};
+
+/// The members that the scale-in removes, in the order of their removal.
+fn members_to_remove(
+    scale: &Scale,
+    current: OrdinalRange,
+) -> impl Iterator<Item = Ordinal> + use<> {
+    let first_removed = current.with_replicas(scale.replicas).end();
+    current
+        .ordinals()
+        .rev()
+        .take_while(move |ordinal| ordinal.0 >= first_removed)
+}
+
+/// Refuses a scale-in if one of the removed members must stay, or if the first one cannot be
+/// removed now.
+pub fn scale_in_refusal(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<Option<Refusal>, Why> {
+    if let Some(refusal) = primary_removal_refusal(snapshot, scale, current) {
+        return Ok(Some(refusal));
+    }
+
+    // Both checks before the first step require that the load of the others is within the limit
+    // (safety D7). Later steps do not wait for that: under full load such a moment may never come.
+    let reasons = reasons_against_stop(
+        snapshot,
+        &removal_scope(scale, current, ToleratedLoad::Burst),
+    )?;
+    Ok((!reasons.is_empty()).then(|| cannot_remove_refusal(snapshot, scale, current, reasons)))
+}
+
+fn cannot_remove_refusal(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    current: OrdinalRange,
+    reasons: Vec<String>,
+) -> Refusal {
+    let removed = members_to_remove(scale, current).take(if scale.state_uuid.is_some() {
+        1
+    } else {
+        usize::MAX
+    });
+    let removed: Vec<Ordinal> = removed.collect();
+    let summary = format!(
+        "{} cannot be removed from {} at this moment",
+        format_pod_names(snapshot, removed.iter().copied()),
+        snapshot.target.name
+    );
+
+    let refusal = match scale.state_uuid {
+        Some(_) => Refusal::new(&rules::SCALE_NOT_NOW, summary).into_transient(),
+        None => Refusal::new(&rules::SERVER_NEEDED, summary),
+    };
+    let refusal = refusal.with_evidence(reasons);
+    removed.first().map_or(refusal.clone(), |first| {
+        refusal.suggest_plugin(&format!("can-stop {}", snapshot.pod_name(*first)))
+    })
+}
+
+/// The servers that `can-stop` has to check. Galera members are checked one at a time, and replicas
+/// all together, because the remaining servers must suffice.
+fn removal_scope(scale: &Scale, current: OrdinalRange, tolerated_load: ToleratedLoad) -> StopScope {
+    let is_galera = scale.state_uuid.is_some();
+    let ordinals: BTreeSet<Ordinal> = members_to_remove(scale, current)
+        .take(if is_galera { 1 } else { usize::MAX })
+        .collect();
+    // One of two members is no majority: it stays Primary only after a graceful shutdown of the
+    // other one.
+    let leave_mode = if is_galera && current.replicas == 2 {
+        LeaveMode::Graceful
+    } else {
+        LeaveMode::PossiblyAbrupt
+    };
+
+    StopScope {
+        ordinals,
+        includes_nodes: false,
+        tolerated_load,
+        leave_mode,
+    }
+}
+
+fn primary_removal_refusal(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Option<Refusal> {
+    let Topology::Replication {
+        primary: Primary::Pod(primary),
+    } = Topology::from_snapshot(snapshot)
+    else {
+        return None;
+    };
+
+    members_to_remove(scale, current).find(|ordinal| *ordinal == primary).map(|primary| {
+        let name = &snapshot.target.name;
+        let pod = snapshot.pod_name(primary);
+        let remaining_pod = snapshot.pod_name(Ordinal(current.start));
+        let summary = format!("{pod} is the primary of {name}, and would be removed: first make a server the primary that stays");
+        Refusal::new(&rules::SERVER_NEEDED, summary)
+            .with_evidence([format!("the replicas of {name} replicate from: {pod}")])
+            .suggest_plugin(&format!("switchover {name} --to {remaining_pod}"))
+    })
+}
+
+pub fn decide_scale_in(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<Decision, Why> {
+    if let Err(why) = ensure_members_healthy(snapshot, scale, current) {
+        return Ok(wait_decision(why, CONVERGENCE_TIMEOUT));
+    }
+    if let Some(refusal) = primary_removal_refusal(snapshot, scale, current) {
+        return Ok(Decision::Refuse(refusal));
+    }
+    let reasons =
+        reasons_against_stop(snapshot, &removal_scope(scale, current, ToleratedLoad::Any))?;
+    if !reasons.is_empty() {
+        return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
+    }
+
+    let steps = (scale.replicas..current.replicas)
+        .rev()
+        .map(|remaining| remove_member_step(snapshot, scale, current, remaining))
+        .collect();
+    Ok(Decision::Proceed(Plan {
+        steps: with_retention_steps(snapshot, memo, steps),
+        notes: scale_in_notes(snapshot, memo, scale, current),
+        ..Plan::default()
+    }))
+}
+
+fn remove_member_step(
+    snapshot: &Snapshot,
+    scale: &Scale,
+    current: OrdinalRange,
+    remaining: u32,
+) -> Step {
+    let pod = snapshot.pod_name(Ordinal(current.start + remaining));
+    let until = if scale.state_uuid.is_some() {
+        ", and wait until the others agree that it has left"
+    } else {
+        ", and wait until it is gone"
+    };
+
+    Step::change_range(
+        format!("stop {pod}"),
+        format!("stop {pod}{until}"),
+        current.with_replicas(remaining + 1),
+        current.with_replicas(remaining),
+    )
+}
+
+fn scale_in_notes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Vec<String> {
+    let name = &snapshot.target.name;
+    let removed: BTreeSet<Ordinal> = members_to_remove(scale, current).collect();
+    let mut notes = Vec::new();
+
+    if scale.state_uuid.is_some() {
+        let groups = GaleraComponents::from_snapshot(snapshot);
+        let quorum = groups
+            .primary_components()
+            .next()
+            .and_then(|component| component.quorum(snapshot));
+        let quorum_after = quorum.as_ref().map(|quorum| {
+            removed.iter().fold(quorum.clone(), |quorum, ordinal| {
+                quorum.without_member(*ordinal)
+            })
+        });
+        notes.extend(fault_tolerance_note(scale.replicas, quorum_after.as_ref()));
+        notes.extend(
+            quorum
+                .filter(|_| scale.replicas == 1)
+                .and_then(|quorum| last_shutdown_note(snapshot, current, &quorum)),
+        );
+    } else if scale.replicas == 1 {
+        notes.push("The remaining server is then the only copy, and a new replica has no other replica to copy from.".to_owned());
+    }
+
+    let pods = format_pod_names(snapshot, removed.iter().copied());
+    notes.push(match why_volumes_cannot_be_checked(snapshot, scale) {
+        Some(why) => unchecked_volumes_note(snapshot, current, &removed, &why),
+        None if scale.state_uuid.is_some() => {
+            format!("The volumes of {pods} stay. `kubectl mariadb pvc prune {name}` deletes those that are no longer needed.")
+        }
+        None => format!(
+            "The volumes of {pods} stay. `kubectl mariadb scale {name} --replicas {replicas} --reuse-pvcs` adds these replicas again, as \
+             long as the primary has all binary logs since then. `kubectl mariadb pvc prune {name}` deletes volumes that are no longer \
+             needed.",
+            replicas = current.replicas
+        ),
+    });
+
+    if memo.was_when_scaled_delete {
+        notes.push(
+            "whenScaled is Delete. During this operation and its abort it is Retain, so that the volumes stay. Then it is Delete again: \
+             Kubernetes will delete the volumes of pods that are removed later."
+                .to_owned(),
+        );
+    }
+
+    notes
+}
+
+/// Why the volume of a replica cannot be checked once it has stopped.
+fn why_volumes_cannot_be_checked(snapshot: &Snapshot, scale: &Scale) -> Option<String> {
+    if scale.state_uuid.is_some() {
+        return None;
+    }
+
+    match BinlogHistory::from_snapshot(snapshot) {
+        Ok(Ok(_)) => None,
+        Ok(Err(why)) => Some(why),
+        Err(why) => Some(why.to_string()),
+    }
+}
+
+/// A note on what the user can do with volumes that cannot be checked, which `scale` and `pvc
+/// prune` do not touch. A replica continues from its own `master.info`.
+fn unchecked_volumes_note(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    removed: &BTreeSet<Ordinal>,
+    why: &str,
+) -> String {
+    let set = &snapshot.objects.stateful_set;
+    let name = &snapshot.target.name;
+    let namespace = &snapshot.target.namespace;
+    let claims: Vec<String> = removed
+        .iter()
+        .flat_map(|ordinal| set.claim_names(*ordinal))
+        .collect();
+    let pods = format_pod_names(snapshot, removed.iter().copied());
+    let claims = claims.join(" ");
+    let delete_hint = if claims.is_empty() {
+        String::new()
+    } else {
+        format!(" To delete the volumes instead: `kubectl delete pvc -n {namespace} {claims}`.")
+    };
+
+    format!(
+        "The volumes of {pods} stay. Their contents cannot be checked afterwards ({why}), so this plugin will neither start replicas on \
+         them nor delete them. To add these replicas again: `kubectl scale statefulset/{name} -n {namespace} --replicas={}`. Each \
+         continues where it stopped, as long as the primary has all binary logs since then.{delete_hint}",
+        current.replicas
+    )
+}
+
+/// The warning when one of two members is removed, and the other one depends on its graceful
+/// shutdown.
+fn last_shutdown_note(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    quorum: &Quorum,
+) -> Option<String> {
+    let [last_member, leaving_member] = [Ordinal(current.start), Ordinal(current.start + 1)];
+    let quorum_of_two = current
+        .ordinals()
+        .skip(2)
+        .fold(quorum.clone(), |quorum, ordinal| {
+            quorum.without_member(ordinal)
+        });
+
+    (!quorum_of_two.survives_loss([leaving_member])).then(|| {
+        format!(
+            "{} must shut down gracefully: if it is killed instead (its grace period ends, or its node fails), {} stops accepting writes \
+             until you make it Primary by hand.",
+            snapshot.pod_name(leaving_member),
+            snapshot.pod_name(last_member)
+        )
+    })
+}

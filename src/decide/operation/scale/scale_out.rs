@@ -1,0 +1,227 @@
+//! Adds members. A Galera cluster gets the next one when all are Synced with exactly each other.
+
+use crate::decide::operation::checks::gates::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, galera_state_of, verify_member_synced, wait_decision,
+};
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::rebuild::ordered_ready_blocker;
+use crate::model::fact::Why;
+use crate::model::galera::GaleraComponents;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::galera_volumes::{self, StaleVolumePlan};
+use super::health::ensure_members_healthy;
+use super::memo::Scale;
+use super::steps::{fault_tolerance_note, format_pod_names, with_retention_steps};
+use super::{probes, seeding, unsupported};
+
+pub fn decide_scale_out(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Result<Decision, Why> {
+    match (&scale.seeding, scale.state_uuid) {
+        (Some(seeding), _) => {
+            return seeding::decide_replica_scale_out(snapshot, memo, scale, seeding, current);
+        }
+        // This is a resumed scale-in of replicas, and another client has removed even more. None is
+        // added back without a copy.
+        (None, None) => {
+            return Ok(Decision::Refuse(unsupported::already_fewer_refusal(
+                snapshot,
+                scale.replicas,
+            )));
+        }
+        (None, Some(_)) => {}
+    }
+
+    if let Err(why) = ensure_members_healthy(snapshot, scale, current) {
+        return Ok(wait_for_new_member(snapshot, memo, scale, current, why));
+    }
+
+    let StaleVolumePlan {
+        mut steps,
+        losses,
+        mut notes,
+    } = match galera_volumes::plan_stale_volumes(snapshot, memo, scale, current)? {
+        Ok(volume_plan) => volume_plan,
+        Err(decision) => return Ok(decision),
+    };
+
+    for replicas in current.replicas..scale.replicas {
+        let pod = snapshot.pod_name(Ordinal(current.start + replicas));
+        let description = format!("start {pod}, and wait until it is Synced with the others");
+        steps.push(Step::change_range(
+            format!("start {pod}"),
+            description,
+            current.with_replicas(replicas),
+            current.with_replicas(replicas + 1),
+        ));
+    }
+
+    notes.extend(self::scale_out_notes(snapshot, memo, scale, current));
+    Ok(Decision::Proceed(Plan {
+        steps: with_retention_steps(snapshot, memo, steps),
+        losses,
+        notes,
+        ..Plan::default()
+    }))
+}
+
+/// Waits for a new member, with the reason why it has not joined yet. Refuses once a probe has
+/// killed it.
+pub fn wait_for_new_member(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+    why: String,
+) -> Decision {
+    let Some(newest) = newest_added_ordinal(memo, current) else {
+        return wait_decision(why, CONVERGENCE_TIMEOUT);
+    };
+    let is_unsynced = scale
+        .state_uuid
+        .is_some_and(|state_uuid| verify_member_synced(snapshot, newest, state_uuid).is_err());
+    if is_unsynced
+        && let Some(refusal) = probes::probe_kill_refusal(snapshot, newest, scale.replicas)
+    {
+        return Decision::Refuse(refusal);
+    }
+
+    let name = snapshot.pod_name(newest);
+    let why = match snapshot
+        .members
+        .get(&newest)
+        .and_then(|member| member.pod.as_ref())
+    {
+        None => {
+            let blocker_clause = ordered_ready_blocker(snapshot, newest)
+                .map(|blocker| format!(": {blocker}"))
+                .unwrap_or_default();
+            format!("{name} has no pod yet{blocker_clause}")
+        }
+        Some(pod) => match &pod.unscheduled_reason {
+            Some(unscheduled) => format!("{name} cannot be scheduled: {unscheduled}"),
+            None => probes::predict_probe_kill(snapshot, newest).unwrap_or(why),
+        },
+    };
+    wait_decision(why, JOIN_TIMEOUT)
+}
+
+/// The highest ordinal, if this operation has added it.
+pub fn newest_added_ordinal(memo: &Memo, current: OrdinalRange) -> Option<Ordinal> {
+    current
+        .ordinals()
+        .next_back()
+        .filter(|newest| newest.0 >= memo.original_range.end())
+}
+
+/// The step that stops a new member at once if it is Primary without the others, because it is then
+/// a second cluster (safety A7).
+pub fn stop_second_cluster_step(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    current: OrdinalRange,
+) -> Option<Step> {
+    let newest = newest_added_ordinal(memo, current)?;
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let is_primary_alone = groups.primary_components().any(|component| {
+        component.ordinals.iter().eq([&newest]) && component.other_members.is_empty()
+    });
+    let are_others_primary = groups
+        .primary_components()
+        .any(|component| !component.ordinals.contains(&newest));
+
+    (is_primary_alone && are_others_primary).then(|| {
+        let pod = snapshot.pod_name(newest);
+        let description =
+            format!("stop {pod} again: it bootstrapped a second cluster instead of joining");
+        let step = Step::change_range(
+            format!("stop the second cluster in {pod}"),
+            description,
+            current,
+            current.with_replicas(current.replicas - 1),
+        );
+        Step {
+            is_emergency: true,
+            undo_action: None,
+            ..step
+        }
+    })
+}
+
+fn scale_out_notes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &Scale,
+    current: OrdinalRange,
+) -> Vec<String> {
+    let mut notes: Vec<String> = sst_note(snapshot, scale, current).into_iter().collect();
+    notes.extend(probes::probe_timeout_warning(snapshot));
+
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let quorum = groups
+        .primary_components()
+        .next()
+        .and_then(|component| component.quorum(snapshot));
+    let added = current
+        .with_replicas(scale.replicas)
+        .ordinals()
+        .skip(current.replicas as usize);
+    let quorum_after =
+        quorum.map(|quorum| added.fold(quorum, |quorum, joined| quorum.with_member(joined)));
+    notes.extend(fault_tolerance_note(scale.replicas, quorum_after.as_ref()));
+
+    notes.push("If a new pod cannot be scheduled in time, replicas is set back.".to_owned());
+    if memo.was_when_scaled_delete {
+        notes.push(
+            "whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume.".to_owned(),
+        );
+    }
+    notes
+}
+
+/// A note on the new members that need an SST, and on what that means for the donor.
+fn sst_note(snapshot: &Snapshot, scale: &Scale, current: OrdinalRange) -> Option<String> {
+    let first = Ordinal(current.start);
+    let method =
+        galera_state_of(snapshot, first).map_or("rsync", |galera| galera.sst_method.as_str());
+    let data_bytes = snapshot
+        .members
+        .get(&first)
+        .and_then(|member| member.files.known().ok())
+        .and_then(|disk| disk.data_bytes);
+    let size = data_bytes.map_or_else(String::new, |data_bytes| {
+        format!(", up to {} MiB", data_bytes >> 20)
+    });
+    let donor_impact = match (method, current.replicas) {
+        ("rsync" | "mysqldump", 1) => " The only member accepts no writes while it is the donor.",
+        ("rsync" | "mysqldump", _) => " The donor accepts no writes meanwhile.",
+        _ => "",
+    };
+
+    let new_ordinals = current
+        .with_replicas(scale.replicas)
+        .ordinals()
+        .skip(current.replicas as usize);
+    let has_stale_claim = |ordinal: &Ordinal| {
+        let mut claims = snapshot.objects.stateful_set.claim_names(*ordinal);
+        claims.any(|claim| scale.stale_claims.contains_key(&claim))
+    };
+    let without_volume: Vec<Ordinal> = new_ordinals
+        .filter(|ordinal| !has_stale_claim(ordinal))
+        .collect();
+
+    (!without_volume.is_empty()).then(|| {
+        format!(
+            "{} {} an SST ({method}{size}).{donor_impact} Until a new member is Synced, it has a vote but no data.",
+            format_pod_names(snapshot, without_volume.iter().copied()),
+            if without_volume.len() == 1 { "receives" } else { "receive" },
+        )
+    })
+}

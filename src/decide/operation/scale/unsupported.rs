@@ -1,0 +1,112 @@
+//! Refusals for clusters that cannot be scaled and for numbers that are not supported, with what to
+//! do instead.
+
+use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::rules::operations as rules;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::Topology;
+
+use super::replica_volumes;
+use super::steps::{format_member_count, pods_with_kept_volumes};
+
+pub fn unexpected_replicas_refusal(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    expected: u32,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{name} has {} now, not {expected}",
+        format_member_count(current.replicas)
+    );
+    Refusal::new(&rules::REPLICAS_MISMATCH, summary)
+        .with_evidence([format!("spec.replicas: {}", current.replicas)])
+        .suggest_plugin(&format!("status {name}"))
+}
+
+pub fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{name} cannot be scaled to 0: use `stop`, which records and checks the member that stops last"
+    );
+    Refusal::new(&rules::TO_ZERO, summary).suggest_plugin(&format!("stop {name}"))
+}
+
+pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
+    let summary = format!(
+        "{} cannot be scaled to {}: ordinals above {} are not supported",
+        snapshot.target.name,
+        replicas,
+        ORDINAL_LIMIT - 1
+    );
+    Refusal::new(&rules::NOT_SCALABLE, summary).with_evidence([format!(
+        "spec.ordinals.start: {}",
+        snapshot.objects.stateful_set.start_ordinal
+    )])
+}
+
+/// The refusal if another client has removed more replicas than this scale-in was to remove. None
+/// is added back: their volumes may be outdated, and only a scale-out gives new replicas a copy.
+pub fn already_fewer_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{name} already has fewer than the {replicas} replicas that this scale-in was to leave; it does not add any"
+    );
+    Refusal::new(&rules::NO_SEED, summary)
+        .with_evidence([format!(
+            "spec.replicas: {}",
+            snapshot.objects.stateful_set.replicas
+        )])
+        .suggest_plugin(&format!("operation abort {name}"))
+        .suggest_plugin(&format!("scale {name} --replicas {replicas}"))
+}
+
+/// The refusal for topologies in which more or fewer pods do not make one larger or smaller cluster
+/// (safety D2).
+pub fn unscalable_topology_refusal(
+    snapshot: &Snapshot,
+    topology: &Topology,
+    replicas: u32,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    match topology {
+        Topology::Single => {
+            let summary = format!(
+                "{name} is a single server: another pod would be another database, writable and empty"
+            );
+            let refusal = Refusal::new(&rules::NOT_SCALABLE, summary);
+            let kept_pods = pods_with_kept_volumes(snapshot);
+            if kept_pods.is_empty() {
+                return refusal;
+            }
+
+            // The server may have had replicas. They can be added again up to the highest ordinal
+            // below which all volumes exist.
+            let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+            let reusable_replicas = (current.replicas + 1..=replicas).rev().find(|replicas| {
+                replica_volumes::all_new_volumes_exist(snapshot, current, *replicas) == Ok(true)
+            });
+            let refusal = refusal.with_evidence(
+                kept_pods
+                    .iter()
+                    .map(|pod| format!("volumes of {pod} still exist")),
+            );
+            match reusable_replicas {
+                Some(replicas) => refusal
+                    .suggest_plugin(&format!("scale {name} --replicas {replicas} --reuse-pvcs")),
+                None => refusal,
+            }
+        }
+        Topology::Independent
+        | Topology::Galera
+        | Topology::Replication { .. }
+        | Topology::Unknown { .. } => {
+            let summary = format!(
+                "the servers of {name} do not replicate from each other: each has its own data, and a new one would be empty"
+            );
+            Refusal::new(&rules::NOT_SCALABLE, summary).suggest_plugin(&format!("status {name}"))
+        }
+    }
+}

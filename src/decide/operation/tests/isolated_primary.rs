@@ -1,0 +1,140 @@
+//! A member that ended alone in a primary component, and members that may have been with it. Only
+//! that member's files show this, and the writes before the bootstrap erase it from them.
+
+use std::collections::BTreeMap;
+
+use uuid::Uuid;
+
+use crate::decide::operation::decide_operation;
+use crate::decide::operation::galera::recover::RecoverProcedure;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::stop_record::BootstrapNode;
+use crate::decide::operation::plan::{Decision, Plan};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::fact::Fact;
+use crate::model::grastate::Grastate;
+use crate::model::names::Ordinal;
+use crate::model::position::GaleraPosition;
+use crate::model::recovered::{RecoveredBy, RecoveredPosition};
+use crate::model::snapshot::Snapshot;
+use crate::model::testing::{healthy_galera, running_server_disk};
+
+const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
+const BOOTSTRAP_NODE: BootstrapNode = BootstrapNode {
+    ordinal: Ordinal(2),
+    state_uuid: STATE_UUID,
+};
+
+/// A cluster whose members all shut down gracefully, with db-2 ahead of the others. `isolated` is
+/// the member with `safe_to_bootstrap: 1`.
+fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, Memo) {
+    let mut snapshot = healthy_galera();
+    let mut memo = Memo::new(&snapshot);
+    let files = (0..3).zip(seqnos).map(|(ordinal, seqno)| {
+        let safe_to_bootstrap = Some(ordinal as usize == isolated);
+        let state = Grastate {
+            version: None,
+            uuid: STATE_UUID,
+            seqno: Some(seqno),
+            safe_to_bootstrap,
+        };
+        let files = Disk {
+            grastate: StateFile::Parsed(state),
+            gvwstate: StateFile::Absent,
+            process: ServerProcess::NotRunning,
+            ..running_server_disk(None)
+        };
+        (Ordinal(ordinal), files)
+    });
+    memo.recovery.data_directories = files.collect::<BTreeMap<_, _>>();
+
+    snapshot.objects.stateful_set.replicas = 0;
+    memo.expected_ranges = vec![OrdinalRange::from_stateful_set(
+        &snapshot.objects.stateful_set,
+    )];
+    memo.bootstrap_node = Some(BOOTSTRAP_NODE);
+    snapshot.members.clear();
+    (snapshot, memo)
+}
+
+fn recovery_plan(snapshot: &Snapshot, memo: &Memo) -> Plan {
+    match decide_operation(
+        Goal::Recover,
+        &Task::Recover(RecoverProcedure),
+        snapshot,
+        memo,
+    ) {
+        Ok(Decision::Proceed(plan)) => plan,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Resets the memo to what a new operation would know after reading the current files.
+fn reset_to_new_operation(snapshot: &Snapshot, memo: &mut Memo, seqnos: [u64; 3]) {
+    memo.bootstrap_node = None;
+    memo.recovery = RecoveryProgress {
+        data_directories: memo.recovery.data_directories.clone(),
+        ..RecoveryProgress::default()
+    };
+
+    if let Action::RecoverPositions { datadirs } = &recovery_plan(snapshot, memo).steps[0].action {
+        let positions = datadirs.keys().map(|ordinal| {
+            let position = GaleraPosition {
+                uuid: STATE_UUID,
+                seqno: Some(seqnos[ordinal.0 as usize]),
+                gtid: None,
+            };
+            (
+                *ordinal,
+                RecoveredPosition {
+                    recovered_by: RecoveredBy::Helper,
+                    position: Fact::Known(position),
+                },
+            )
+        });
+        memo.recovery.recovered_positions = positions.collect();
+    }
+}
+
+#[test]
+fn members_of_an_isolated_component_are_remembered_between_two_writes() {
+    for (seqnos, isolated) in [([150, 149, 200], 0), ([149, 150, 200], 1)] {
+        for is_interrupted in [false, true] {
+            let (snapshot, mut memo) = stopped_cluster(seqnos, isolated);
+            let mut written = Vec::new();
+            for _ in 0..4 {
+                if is_interrupted {
+                    reset_to_new_operation(&snapshot, &mut memo, seqnos);
+                }
+                let next = recovery_plan(&snapshot, &memo)
+                    .steps
+                    .into_iter()
+                    .find_map(|step| match step.action {
+                        Action::WriteGrastate {
+                            ordinal, change, ..
+                        } => Some((ordinal, change.after.unwrap())),
+                        _ => None,
+                    });
+                let Some((ordinal, after)) = next else { break };
+                written.push((ordinal.0, after.uuid));
+                memo.recovery
+                    .data_directories
+                    .get_mut(&ordinal)
+                    .unwrap()
+                    .grastate = StateFile::Parsed(after);
+            }
+
+            let last = u32::try_from(isolated).unwrap();
+            assert_eq!(written.last(), Some(&(last, Uuid::nil())), "{written:?}");
+            written.sort_unstable();
+            assert_eq!(
+                written,
+                [(0, Uuid::nil()), (1, Uuid::nil()), (2, STATE_UUID)],
+                "died: {is_interrupted}"
+            );
+        }
+    }
+}

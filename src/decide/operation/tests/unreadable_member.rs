@@ -1,0 +1,278 @@
+//! A member whose data cannot be read: no election ignores it, and its loss is accepted only by the
+//! token that names its volume.
+
+use std::collections::BTreeMap;
+
+use uuid::Uuid;
+
+use crate::decide::operation::decide_operation;
+use crate::decide::operation::galera::recover::RecoverProcedure;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::memo::{BootstrapChoice, Memo, RecoveryProgress};
+use crate::decide::operation::plan::stop_record::BootstrapNode;
+use crate::decide::operation::plan::{Decision, LossToken, Plan, Refusal};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::fact::{Fact, Why};
+use crate::model::grastate::Grastate;
+use crate::model::names::Ordinal;
+use crate::model::position::GaleraPosition;
+use crate::model::recovered::{RecoveredBy, RecoveredPosition};
+use crate::model::snapshot::Snapshot;
+use crate::model::testing::healthy_galera;
+
+const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
+const LOSS_TOKEN: &str = "db-2:unread:pv-2";
+
+/// A cluster in which no server runs. db-0 and db-1 were killed, and the files of db-2 could not be
+/// read.
+fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, Memo) {
+    let mut snapshot = healthy_galera();
+    let mut memo = Memo::new(&snapshot);
+    let disk = || -> Disk {
+        let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].files.clone() else {
+            panic!("files")
+        };
+        let state = Grastate {
+            version: None,
+            uuid: STATE_UUID,
+            seqno: None,
+            safe_to_bootstrap: Some(false),
+        };
+        (disk.grastate, disk.process) = (StateFile::Parsed(state), ServerProcess::NotRunning);
+        disk
+    };
+
+    let choice = choice.map(|(ordinal, accepted)| BootstrapChoice {
+        ordinal: Ordinal(ordinal),
+        accepted_loss: accepted.map(|words| LossToken(words.to_owned())),
+    });
+    let data_directories = BTreeMap::from([(Ordinal(0), disk()), (Ordinal(1), disk())]);
+    let unreadable_directories = BTreeMap::from([(
+        Ordinal(2),
+        Why::Failed("its helper pod did not start".to_owned()),
+    )]);
+
+    memo.recovery = RecoveryProgress {
+        choice,
+        data_directories,
+        unreadable_directories,
+        ..RecoveryProgress::default()
+    };
+
+    snapshot.objects.stateful_set.replicas = 0;
+    memo.expected_ranges = vec![OrdinalRange::from_stateful_set(
+        &snapshot.objects.stateful_set,
+    )];
+    snapshot.members.clear();
+    (snapshot, memo)
+}
+
+fn set_recovered_positions(memo: &mut Memo, seqnos: [u64; 2]) {
+    memo.recovery.recovered_positions = (0..2)
+        .map(|ordinal| {
+            let position = GaleraPosition {
+                uuid: STATE_UUID,
+                seqno: Some(seqnos[ordinal as usize]),
+                gtid: None,
+            };
+            (
+                Ordinal(ordinal),
+                RecoveredPosition {
+                    recovered_by: RecoveredBy::Helper,
+                    position: Fact::Known(position),
+                },
+            )
+        })
+        .collect();
+}
+
+fn expect_plan(snapshot: &Snapshot, memo: &Memo) -> Plan {
+    match decide_operation(
+        Goal::Bootstrap,
+        &Task::Recover(RecoverProcedure),
+        snapshot,
+        memo,
+    ) {
+        Ok(Decision::Proceed(plan)) => plan,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn expect_refusal(snapshot: &Snapshot, memo: &Memo) -> Refusal {
+    match decide_operation(
+        if memo.recovery.choice.is_some() {
+            Goal::Bootstrap
+        } else {
+            Goal::Recover
+        },
+        &Task::Recover(RecoverProcedure),
+        snapshot,
+        memo,
+    ) {
+        Ok(Decision::Refuse(refusal)) => refusal,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn step_ids(plan: &Plan) -> Vec<&str> {
+    plan.steps.iter().map(|step| step.id.as_str()).collect()
+}
+
+fn suggested_commands_text(refusal: &Refusal) -> String {
+    format!("{:?}", refusal.suggested_commands)
+}
+
+#[test]
+fn no_member_is_elected_while_data_is_unread_and_the_refusal_names_the_command() {
+    let (snapshot, mut memo) = crashed_cluster(None);
+    let refusal = expect_refusal(&snapshot, &memo);
+    assert_eq!(refusal.rule.code, "MDB723");
+    assert!(
+        refusal
+            .evidence
+            .iter()
+            .any(|why| why.contains("db-2 (its helper pod did not start)")),
+        "{refusal:?}"
+    );
+    assert!(
+        suggested_commands_text(&refusal)
+            .contains(&format!("db-0\", \"--accept-data-loss={LOSS_TOKEN}")),
+        "{refusal:?}"
+    );
+
+    // A member that is known to be ahead is the better one to name.
+    set_recovered_positions(&mut memo, [57, 60]);
+    let refusal = expect_refusal(&snapshot, &memo);
+    assert!(
+        suggested_commands_text(&refusal)
+            .contains(&format!("db-1\", \"--accept-data-loss={LOSS_TOKEN}")),
+        "{refusal:?}"
+    );
+}
+
+#[test]
+fn unreadable_data_is_given_up_only_by_its_own_token() {
+    // The refusal comes before positions are recovered, because that writes (safety A4).
+    for accepted in [
+        None,
+        Some("db-2:unread:pv-other"),
+        Some("db-1:unread:pv-2"),
+        Some("db-2:unknown"),
+        Some("db-2:unread:pv-2,pv-1"),
+    ] {
+        let (snapshot, memo) = crashed_cluster(Some((0, accepted)));
+        let refusal = expect_refusal(&snapshot, &memo);
+        assert_eq!(refusal.rule.code, "MDB732", "{accepted:?}");
+        assert!(
+            refusal.evidence[0].contains("data that only db-2 may have"),
+            "{refusal:?}"
+        );
+        assert!(
+            suggested_commands_text(&refusal)
+                .contains(&format!("--accept-data-loss={LOSS_TOKEN}\"")),
+            "{refusal:?}"
+        );
+    }
+
+    let (snapshot, mut memo) = crashed_cluster(Some((0, Some(LOSS_TOKEN))));
+    assert_eq!(
+        step_ids(&expect_plan(&snapshot, &memo)),
+        ["recover positions"]
+    );
+    set_recovered_positions(&mut memo, [60, 60]);
+    let election_plan = expect_plan(&snapshot, &memo);
+    assert_eq!(
+        (election_plan.steps[0].id.as_str(), &election_plan.losses),
+        ("elect db-0", &vec![LossToken(LOSS_TOKEN.to_owned())])
+    );
+    assert!(
+        step_ids(&election_plan).contains(&"mark db-2"),
+        "it is confirmed with everything else: {:?}",
+        step_ids(&election_plan)
+    );
+
+    let writes_to_unreadable = |plan: &Plan| {
+        plan.steps.iter().any(|step| {
+            matches!(
+                step.action,
+                Action::WriteGrastate {
+                    ordinal: Ordinal(2),
+                    ..
+                }
+            )
+        })
+    };
+    assert!(
+        !writes_to_unreadable(&election_plan),
+        "nothing is written to what could not be read"
+    );
+}
+
+#[test]
+fn the_loss_of_a_member_that_is_ahead_is_named_as_well() {
+    let both = format!("db-1:58-60+{LOSS_TOKEN}");
+    let (snapshot, mut memo) = crashed_cluster(Some((0, Some(LOSS_TOKEN))));
+    set_recovered_positions(&mut memo, [57, 60]);
+    let refusal = expect_refusal(&snapshot, &memo);
+    assert!(
+        refusal.rule.code == "MDB732" && suggested_commands_text(&refusal).contains(&both),
+        "{refusal:?}"
+    );
+
+    let (snapshot, mut memo) = crashed_cluster(Some((0, Some(&both))));
+    assert_eq!(
+        step_ids(&expect_plan(&snapshot, &memo)),
+        ["recover positions"]
+    );
+    set_recovered_positions(&mut memo, [57, 60]);
+    assert_eq!(expect_plan(&snapshot, &memo).losses, [LossToken(both)]);
+
+    // A token that names more than is lost was meant for another state.
+    set_recovered_positions(&mut memo, [60, 60]);
+    assert_eq!(expect_refusal(&snapshot, &memo).rule.code, "MDB732");
+}
+
+#[test]
+fn an_unreadable_member_is_never_the_bootstrap_node() {
+    let (snapshot, memo) = crashed_cluster(Some((2, Some(LOSS_TOKEN))));
+    assert_eq!(expect_refusal(&snapshot, &memo).rule.code, "MDB731");
+}
+
+/// With a position of its own, the member might take an IST and keep rows that no other member has.
+#[test]
+fn an_unreadable_member_is_invalidated_before_it_starts() {
+    for (bootstrap_node, marked_before) in [(0, "start db-2"), (1, "start db-2")] {
+        let (mut snapshot, mut memo) = crashed_cluster(Some((bootstrap_node, Some(LOSS_TOKEN))));
+        set_recovered_positions(&mut memo, [60, 60]);
+        memo.bootstrap_node = Some(BootstrapNode {
+            ordinal: Ordinal(bootstrap_node),
+            state_uuid: STATE_UUID,
+        });
+
+        let steps = expect_plan(&snapshot, &memo);
+        let steps = step_ids(&steps);
+        let mark = steps
+            .iter()
+            .position(|id| *id == "mark db-2")
+            .unwrap_or_else(|| panic!("{steps:?}"));
+        assert_eq!(steps[mark + 1], marked_before, "{steps:?}");
+        assert_eq!(
+            steps.iter().filter(|id| id.starts_with("mark ")).count(),
+            1,
+            "{steps:?}"
+        );
+
+        // A deleted PVC returns empty.
+        let Fact::Known(claims) = &mut snapshot.objects.claims else {
+            panic!("known")
+        };
+        claims.retain(|claim| claim.name != "data-db-2");
+        assert!(!step_ids(&expect_plan(&snapshot, &memo)).contains(&"mark db-2"));
+
+        // An unknown PVC may still exist.
+        snapshot.objects.claims = Fact::Unknown(Why::NotAsked);
+        assert!(step_ids(&expect_plan(&snapshot, &memo)).contains(&"mark db-2"));
+    }
+}

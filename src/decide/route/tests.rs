@@ -1,0 +1,73 @@
+use super::*;
+use crate::model::fact::{Fact, Why};
+use crate::model::names::Ordinal;
+use crate::model::testing::{healthy_galera, healthy_replication, server_report_mut};
+
+#[test]
+fn tls_on_any_link_counts() {
+    let mut replication = healthy_replication();
+    assert_eq!(
+        MemberTraffic::from_snapshot(&replication),
+        MemberTraffic::Unencrypted
+    );
+    server_report_mut(&mut replication, 2).channels[0].uses_tls = true;
+    assert_eq!(
+        MemberTraffic::from_snapshot(&replication),
+        MemberTraffic::Encrypted
+    );
+
+    let mut galera = healthy_galera();
+    assert_eq!(
+        MemberTraffic::from_snapshot(&galera),
+        MemberTraffic::Unencrypted
+    );
+    let options = &mut server_report_mut(&mut galera, 1)
+        .galera
+        .as_mut()
+        .unwrap()
+        .options;
+    options.insert("socket.ssl".to_owned(), "YES".to_owned());
+    assert_eq!(
+        MemberTraffic::from_snapshot(&galera),
+        MemberTraffic::Encrypted
+    );
+}
+
+#[test]
+fn a_primary_alone_does_not_show_how_its_replicas_connect() {
+    let mut snapshot = healthy_replication();
+    for (ordinal, expected) in [(1, MemberTraffic::Unencrypted), (2, MemberTraffic::Unknown)] {
+        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(Why::NotAsked);
+        assert_eq!(MemberTraffic::from_snapshot(&snapshot), expected);
+    }
+}
+
+#[test]
+fn only_an_unencrypted_cluster_with_an_open_port_copies_directly() {
+    use MemberTraffic::{Encrypted, Unencrypted, Unknown};
+    for traffic in [Unencrypted, Encrypted, Unknown] {
+        assert_eq!(
+            choose_route(traffic, None).is_none(),
+            traffic == Unencrypted
+        );
+        for probe in [PortProbe::Connected, PortProbe::NoSocat, PortProbe::Blocked] {
+            assert_eq!(
+                choose_route(traffic, Some(probe)) == Some(CopyRoute::Direct),
+                (traffic, probe) == (Unencrypted, PortProbe::Connected)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_receiver_accepts_only_the_sender() {
+    assert_eq!(
+        listen_address("10.0.0.12"),
+        "TCP4-LISTEN:4444,reuseaddr,range=10.0.0.12/32"
+    );
+    assert_eq!(
+        listen_address("fd00::c"),
+        "TCP6-LISTEN:4444,reuseaddr,range=[fd00::c]/128"
+    );
+    assert_eq!(connect_address("fd00::9"), "TCP6:[fd00::9]:4444");
+}

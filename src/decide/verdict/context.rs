@@ -1,0 +1,214 @@
+//! The view of a snapshot that all rules of the verdict share.
+
+use std::collections::BTreeMap;
+
+use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::model::disk::{Disk, ServerProcess};
+use crate::model::fact::Why;
+use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::{Container, NodeReady, Pod};
+use crate::model::names::Ordinal;
+use crate::model::operator::{ClusterMode, OperatorView};
+use crate::model::server::Server;
+use crate::model::snapshot::{Member, Snapshot};
+use crate::model::topology::Topology;
+
+/// A snapshot, with the facts that all rules derive from it: server availability, Galera components
+/// and topology.
+pub(super) struct VerdictContext<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) availability_by_ordinal: BTreeMap<Ordinal, ServerAvailability<'a>>,
+    pub(super) groups: GaleraComponents,
+    pub(super) topology: Topology,
+}
+
+impl<'a> VerdictContext<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot) -> Self {
+        let ordinals = snapshot
+            .members
+            .keys()
+            .copied()
+            .chain(snapshot.objects.stateful_set.desired_ordinals());
+        let availability_by_ordinal = ordinals
+            .map(|ordinal| (ordinal, server_availability(snapshot, ordinal)))
+            .collect();
+        Self {
+            snapshot,
+            availability_by_ordinal,
+            groups: GaleraComponents::from_snapshot(snapshot),
+            topology: Topology::from_snapshot(snapshot),
+        }
+    }
+
+    pub(super) fn pod_name(&self, ordinal: Ordinal) -> String {
+        self.snapshot.pod_name(ordinal)
+    }
+
+    /// The arguments of the command that checks this cluster again.
+    pub(super) fn status_command(&self) -> String {
+        format!("status {}", self.snapshot.target.name)
+    }
+
+    pub(super) fn pod_names(&self, ordinals: impl IntoIterator<Item = Ordinal>) -> Vec<String> {
+        ordinals
+            .into_iter()
+            .map(|ordinal| self.pod_name(ordinal))
+            .collect()
+    }
+
+    pub(super) fn availability(&self, ordinal: Ordinal) -> ServerAvailability<'a> {
+        self.availability_by_ordinal
+            .get(&ordinal)
+            .copied()
+            .unwrap_or(ServerAvailability::Down)
+    }
+
+    /// The ordinals that the StatefulSet should have, with or without a pod.
+    pub(super) fn desired_ordinals(&self) -> impl Iterator<Item = Ordinal> + use<'a> {
+        self.snapshot.objects.stateful_set.desired_ordinals()
+    }
+
+    pub(super) fn member(&self, ordinal: Ordinal) -> Option<&'a Member> {
+        self.snapshot.members.get(&ordinal)
+    }
+
+    pub(super) fn pod(&self, ordinal: Ordinal) -> Option<&'a Pod> {
+        self.member(ordinal)?.pod.as_ref()
+    }
+
+    /// Every existing pod.
+    pub(super) fn pods(&self) -> impl Iterator<Item = (Ordinal, &'a Pod)> + use<'a> {
+        self.snapshot
+            .members
+            .iter()
+            .filter_map(|(ordinal, member)| Some((*ordinal, member.pod.as_ref()?)))
+    }
+
+    /// Every server that responded.
+    pub(super) fn responding_servers(
+        &self,
+    ) -> impl Iterator<Item = (Ordinal, &'a Server)> + use<'a> {
+        self.snapshot
+            .members
+            .iter()
+            .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+    }
+
+    /// Why the server of this member could not be queried.
+    pub(super) fn server_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
+        self.member(ordinal)?.server.known().err()
+    }
+
+    pub(super) fn files(&self, ordinal: Ordinal) -> Option<&'a Disk> {
+        self.member(ordinal)?.files.known().ok()
+    }
+
+    /// Why the files of this ordinal are unknown, although its server could be queried.
+    pub(super) fn files_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
+        let why = self.member(ordinal)?.files.known().err()?;
+        (self.availability(ordinal) == ServerAvailability::Responding
+            && !matches!(why, Why::NotAsked | Why::NotRunning(_)))
+        .then_some(why)
+    }
+
+    pub(super) fn database_container(&self, ordinal: Ordinal) -> Option<&'a Container> {
+        database_container(self.snapshot, self.member(ordinal)?)
+    }
+
+    /// Whether the node of this pod is known to be NotReady or gone.
+    pub(super) fn is_on_failed_node(&self, ordinal: Ordinal) -> bool {
+        let (Some(name), Ok(nodes)) = (
+            self.pod(ordinal).and_then(|pod| pod.node.as_ref()),
+            self.snapshot.objects.nodes.known(),
+        ) else {
+            return false;
+        };
+        nodes
+            .iter()
+            .find(|node| node.name == *name)
+            .is_none_or(|node| node.ready != NodeReady::Yes)
+    }
+
+    /// Whether mariadb-operator makes each replica read-only and sets its source after every start.
+    pub(super) fn operator_configures_replicas(&self) -> bool {
+        let manager = &self.snapshot.objects.manager;
+        let is_owned = manager
+            .operator()
+            .is_some_and(|operator| operator.owns_stateful_set);
+        is_owned
+            && manager.operator_view().is_none_or(|view| {
+                view.spec.mode == ClusterMode::Replication && !view.spec.is_suspended
+            })
+    }
+
+    /// Whether the operator's maintenance mode keeps every server read-only.
+    pub(super) fn is_in_read_only_maintenance(&self) -> bool {
+        let maintenance = self
+            .snapshot
+            .objects
+            .manager
+            .operator_view()
+            .and_then(OperatorView::active_maintenance);
+        maintenance.is_some_and(|maintenance| maintenance.read_only)
+    }
+
+    /// Whether the operator deletes outdated pods itself, one after the other. The StatefulSet's
+    /// update strategy is then `OnDelete`.
+    pub(super) fn operator_deletes_old_pods(&self) -> bool {
+        let strategy = self
+            .snapshot
+            .objects
+            .manager
+            .operator_view()
+            .map(|view| view.spec.update_strategy.as_deref());
+        matches!(strategy, Some(None | Some("ReplicasFirstPrimaryLast")))
+    }
+
+    /// Whether Kubernetes runs no server for this member.
+    pub(super) fn is_down(&self, ordinal: Ordinal) -> bool {
+        self.availability(ordinal) == ServerAvailability::Down
+    }
+
+    pub(super) fn is_galera(&self) -> bool {
+        self.topology == Topology::Galera
+    }
+}
+
+/// Joins names as in a sentence: `a`, `a and b`, `a, b and c`.
+pub(super) fn join_with_and<T: AsRef<str>>(names: &[T]) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.as_slice() {
+        [] => String::new(),
+        [only] => (*only).to_owned(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
+}
+
+/// The form of a verb that agrees with the number of names.
+pub(super) fn singular_or_plural<T>(
+    names: &[T],
+    singular: &'static str,
+    plural: &'static str,
+) -> &'static str {
+    if names.len() == 1 { singular } else { plural }
+}
+
+/// Describes the server process of a container, for evidence.
+pub(super) fn describe_process(disk: &Disk) -> String {
+    match &disk.process {
+        ServerProcess::NotRunning => "none runs".to_owned(),
+        ServerProcess::Running {
+            pid,
+            state,
+            listening_ports,
+        } => {
+            let ports: Vec<String> = listening_ports.iter().map(u16::to_string).collect();
+            let ports = if ports.is_empty() {
+                "no port".to_owned()
+            } else {
+                format!("port {}", ports.join(", "))
+            };
+            format!("pid {pid}, state {state}, listens on {ports}")
+        }
+    }
+}

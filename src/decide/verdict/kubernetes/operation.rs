@@ -1,0 +1,114 @@
+//! Unfinished operations of this plugin, and clusters that it has stopped.
+
+use crate::decide::finding::Finding;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::rules::kubernetes as rule;
+use crate::decide::verdict::context::VerdictContext;
+use crate::model::fact::Why;
+use crate::model::journal_summary::UnfinishedOperation;
+
+use super::{format_age, seconds_since};
+
+/// Seconds without a heartbeat after which an operation was probably interrupted.
+const HEARTBEAT_TIMEOUT_SECS: i64 = 60;
+
+/// The finding for an unfinished operation, if there is one.
+pub(super) fn check_unfinished_operation(context: &VerdictContext) -> Option<Finding> {
+    let name = &context.snapshot.target.name;
+    let operation = unfinished_operation(context)?;
+    let finding = Finding::new(
+        &rule::OPERATION_UNFINISHED,
+        format!("{} is unfinished", describe_operation(context, operation)),
+    );
+    let finding = finding.with_evidence(
+        format!("started, in configmap/kubectl-mariadb.{name}"),
+        format!("{:.0}", operation.started_at),
+    );
+    Some(with_operation_command(context, finding, operation))
+}
+
+/// The finding that the StatefulSet is scaled to 0, with the reason and the command to run next.
+pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
+    let snapshot = context.snapshot;
+    let set = &context.snapshot.objects.stateful_set.name;
+    let finding = |suffix: &str| {
+        let summary = format!("StatefulSet {set} is scaled to 0: no server runs{suffix}");
+        Finding::new(&rule::SCALED_TO_ZERO, summary)
+            .with_evidence(format!("spec.replicas of statefulset/{set}"), 0)
+    };
+
+    let undertaking = snapshot.objects.journal_summary.known();
+    if let Some(operation) = unfinished_operation(context) {
+        return with_operation_command(
+            context,
+            finding(&format!(
+                "; {} is unfinished",
+                describe_operation(context, operation)
+            )),
+            operation,
+        );
+    }
+
+    let finding = match undertaking.map(|known| &known.stopped) {
+        Ok(Some(stopped)) => {
+            let ago = format_age(snapshot.taken_at, stopped.stopped_at);
+            finding(&format!("; {} stopped it {ago} ago", stopped.stopped_by))
+                .suggest_plugin(&format!("start {set}"))
+        }
+        Ok(None) | Err(Why::NotAsked) => finding(""),
+        Err(why) => finding("").with_evidence(
+            "an unfinished operation, or a stop with this plugin",
+            format!("? ({why})"),
+        ),
+    };
+    finding.suggest_kubectl(&format!("get pvc -l {}", super::format_selector(context)))
+}
+
+fn unfinished_operation<'a>(context: &VerdictContext<'a>) -> Option<&'a UnfinishedOperation> {
+    context
+        .snapshot
+        .objects
+        .journal_summary
+        .known()
+        .ok()?
+        .unfinished_operation
+        .as_ref()
+}
+
+/// Describes an unfinished operation as the subject of a sentence:
+///
+/// ```text
+/// `stop`, started 5 min ago by eve@laptop,
+/// ```
+fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation) -> String {
+    // A newer version may know other operations.
+    let goal = serde_json::from_value::<Goal>(serde_json::Value::String(operation.goal.clone()));
+    let verb = goal
+        .as_ref()
+        .map_or(operation.goal.as_str(), |goal| goal.command_name());
+    let by = operation
+        .holder
+        .as_ref()
+        .map_or_else(String::new, |holder| format!(" by {}", holder.user_at_host));
+
+    format!(
+        "`{verb}`, started {} ago{by},",
+        format_age(context.snapshot.taken_at, operation.started_at)
+    )
+}
+
+fn with_operation_command(
+    context: &VerdictContext,
+    finding: Finding,
+    operation: &UnfinishedOperation,
+) -> Finding {
+    let name = &context.snapshot.target.name;
+    let heartbeat_age = seconds_since(context.snapshot.taken_at, operation.renewed_at);
+    if operation.holder.is_some() && heartbeat_age < HEARTBEAT_TIMEOUT_SECS {
+        return finding
+            .with_evidence("last heartbeat", format!("{} s ago", heartbeat_age.max(0)))
+            .suggest_plugin(&format!("operation show {name}"));
+    }
+
+    finding.suggest_plugin(&format!("operation resume {name}"))
+}

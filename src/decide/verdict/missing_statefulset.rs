@@ -1,0 +1,64 @@
+//! The verdict for a `MariaDB` object that has no StatefulSet.
+
+use super::{ClusterState, Verdict, start};
+use crate::decide::finding::Finding;
+use crate::decide::rules::managers as rule;
+use crate::model::uncreated_cluster::UncreatedCluster;
+
+/// The verdict for a `MariaDB` object without a StatefulSet. It is always Critical: no server runs,
+/// so clients cannot connect.
+#[must_use]
+pub fn verdict_without_statefulset(unmade: &UncreatedCluster) -> Verdict {
+    let view = &unmade.view;
+    let object = format!("mariadb/{}", view.name);
+    let mut finding = Finding::new(
+        &rule::NO_STATEFUL_SET,
+        format!(
+            "MariaDB {} has no StatefulSet: {}",
+            view.name,
+            view.describe_status()
+        ),
+    );
+
+    for condition in view
+        .status
+        .conditions
+        .iter()
+        .filter(|condition| condition.status != Some(true))
+    {
+        finding = finding.with_evidence(
+            format!("condition {} of {object}", condition.name),
+            condition,
+        );
+    }
+    if view.spec.is_suspended {
+        finding = finding.with_evidence(format!("spec.suspend of {object}"), true);
+    }
+    if let Some(deleted_at) = view.deletion_timestamp {
+        finding = finding.with_evidence(
+            format!("metadata.deletionTimestamp of {object}"),
+            deleted_at,
+        );
+    }
+
+    let mut finding = finding
+        .with_evidence(format!("spec.replicas of {object}"), view.spec.replicas)
+        .suggest_kubectl(&format!(
+            "describe mariadbs.{} {}",
+            view.group.name(),
+            view.name
+        ));
+    if let Some(job) = unmade.failed_jobs.first() {
+        start::add_failed_job(&mut finding, job);
+    }
+
+    let state = ClusterState::Critical;
+    Verdict {
+        state,
+        headline: format!("{}: {}", state.name(), finding.summary),
+        findings: vec![finding],
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,179 @@
+//! What could not be read. These findings show why the verdict is not complete; they never make a
+//! cluster unhealthy.
+
+use crate::decide::exit::missing_facts;
+use crate::decide::finding::{Finding, Rule};
+use crate::decide::rules::unreadable as rule;
+use crate::model::fact::{SqlObstacle, Why};
+use crate::model::names::Ordinal;
+
+use super::clients;
+use crate::decide::exit::ServerAvailability;
+use crate::decide::verdict::context::{VerdictContext, join_with_and};
+
+pub(super) fn unreadable_findings(context: &VerdictContext) -> Vec<Finding> {
+    let causes: Vec<(&Rule, Ordinal, &Why)> = context
+        .snapshot
+        .members
+        .keys()
+        .filter(|ordinal| !is_explained(context, **ordinal))
+        .filter_map(|ordinal| match context.availability(*ordinal) {
+            ServerAvailability::Unknown(why) => Some((rule_for_error(why), *ordinal, why)),
+            _ => context
+                .files_error(*ordinal)
+                .map(|why| (&rule::FILES_UNREADABLE, *ordinal, why)),
+        })
+        .collect();
+
+    let mut findings = Vec::new();
+    for (rule, template) in SUMMARY_TEMPLATES {
+        let pods: Vec<(Ordinal, &Why)> = causes
+            .iter()
+            .filter(|(cause, _, _)| cause.code == rule.code)
+            .map(|(_, ordinal, why)| (*ordinal, *why))
+            .collect();
+        if !pods.is_empty() {
+            findings.push(unreadable_finding(context, rule, template, &pods));
+        }
+    }
+
+    findings.extend(check_optional_facts(context));
+    findings
+}
+
+/// Whether another finding already gives the cause: a NotReady node, a deletion or exhausted
+/// connections. That the pod does not respond is then only evidence.
+fn is_explained(context: &VerdictContext, ordinal: Ordinal) -> bool {
+    clients::too_many_connections_error(context, ordinal).is_some()
+        || context.is_on_failed_node(ordinal)
+        || context
+            .pod(ordinal)
+            .is_some_and(|pod| pod.deletion_timestamp.is_some())
+}
+
+fn rule_for_error(why: &Why) -> &'static Rule {
+    match why {
+        Why::NotAsked => &rule::NOT_ASKED,
+        Why::Forbidden(_) => &rule::EXEC_FORBIDDEN,
+        Why::TimedOut(_) | Why::Unreachable(_) => &rule::POD_UNRESPONSIVE,
+        Why::NoSql { obstacle, .. } => match obstacle {
+            SqlObstacle::WrongPassword => &rule::WRONG_PASSWORD,
+            SqlObstacle::NoPassword => &rule::NO_PASSWORD,
+            SqlObstacle::NoClient => &rule::NO_CLIENT,
+            SqlObstacle::NoSocket | SqlObstacle::Starting => &rule::NO_SOCKET,
+            SqlObstacle::TooManyConnections | SqlObstacle::AccountLimit => {
+                &rule::TOO_MANY_CONNECTIONS
+            }
+            SqlObstacle::Unresponsive => &rule::POD_UNRESPONSIVE,
+            SqlObstacle::Tls => &rule::TLS_DISAGREES,
+        },
+        Why::NotRunning(_) | Why::Failed(_) => &rule::SQL_FAILED,
+    }
+}
+
+/// The summary template of each rule. `PODS` and `WHY` are replaced by the pod names and the
+/// reason.
+const SUMMARY_TEMPLATES: &[(&Rule, &str)] = &[
+    (&rule::POD_UNRESPONSIVE, "PODS did not respond: WHY"),
+    (&rule::EXEC_FORBIDDEN, "PODS could not be queried: WHY"),
+    (&rule::WRONG_PASSWORD, "PODS could not be queried: WHY"),
+    (
+        &rule::NO_PASSWORD,
+        "the container of PODS has no root password",
+    ),
+    (
+        &rule::NO_CLIENT,
+        "the container of PODS has no MariaDB client",
+    ),
+    (&rule::NO_SOCKET, "no server socket was found in PODS"),
+    (
+        &rule::TOO_MANY_CONNECTIONS,
+        "PODS could not be queried: WHY",
+    ),
+    (
+        &rule::TLS_DISAGREES,
+        "the client in PODS cannot connect to its server because of TLS",
+    ),
+    (&rule::SQL_FAILED, "PODS could not be queried: WHY"),
+    (
+        &rule::FILES_UNREADABLE,
+        "the files of PODS could not be read: WHY",
+    ),
+    (&rule::NOT_ASKED, "the servers of PODS were not queried"),
+];
+
+/// The SQL that lets `mysql`, the user that most images run the server as, log in without a
+/// password.
+const SOCKET_LOGIN_GRANTS: &str = "CREATE USER mysql@localhost IDENTIFIED VIA unix_socket; GRANT REPLICA MONITOR ON *.* TO mysql@localhost; \
+                      GRANT SELECT ON mysql.* TO mysql@localhost";
+
+/// Rules whose cause may be in the events and the log of the pod.
+const CAUSE_IN_LOGS_CODES: &[&str] = &[
+    rule::POD_UNRESPONSIVE.code,
+    rule::NO_SOCKET.code,
+    rule::SQL_FAILED.code,
+];
+
+fn unreadable_finding(
+    context: &VerdictContext,
+    rule: &'static Rule,
+    template: &str,
+    pods: &[(Ordinal, &Why)],
+) -> Finding {
+    let names: Vec<String> = pods
+        .iter()
+        .map(|(ordinal, _)| context.pod_name(*ordinal))
+        .collect();
+    let why = pods
+        .first()
+        .map(|(_, why)| why.to_string())
+        .unwrap_or_default();
+    let summary = template
+        .replace("PODS", &join_with_and(&names))
+        .replace("WHY", &why);
+
+    let mut finding = Finding::new(rule, summary);
+    for (ordinal, why) in pods {
+        finding = finding.with_evidence(format!("exec in {}", context.pod_name(*ordinal)), why);
+    }
+
+    if rule.code == rule::EXEC_FORBIDDEN.code {
+        finding = finding.suggest_kubectl("auth can-i get pods --subresource=exec");
+    } else if rule.code == rule::NO_PASSWORD.code {
+        finding = finding.with_evidence(
+            "SQL that allows the container's user to log in without a password",
+            SOCKET_LOGIN_GRANTS,
+        );
+        finding = finding.suggest_plugin(&format!(
+            "status {} --password-from secret/NAME:KEY",
+            context.snapshot.target.name
+        ));
+    } else if let (true, Some(name)) = (CAUSE_IN_LOGS_CODES.contains(&rule.code), names.first()) {
+        finding = finding
+            .suggest_kubectl(&format!("describe pod {name}"))
+            .suggest_kubectl(&format!("logs {name} --tail=50"));
+    }
+
+    finding.with_pods(names)
+}
+
+/// One finding for all optional facts that could not be read.
+fn check_optional_facts(context: &VerdictContext) -> Option<Finding> {
+    let missing = missing_facts(context.snapshot).optional;
+    let kinds: Vec<&str> = missing
+        .iter()
+        .map(|missing_fact| missing_fact.fact)
+        .collect();
+    let summary = format!("{} could not be read", join_with_and(&kinds));
+    let mut finding = Finding::new(&rule::EXTRAS_UNREADABLE, summary);
+
+    for missing_fact in &missing {
+        finding = finding.with_evidence(missing_fact.fact, &missing_fact.why);
+        if let Why::Forbidden(permission) = &missing_fact.why {
+            let words: Vec<&str> = permission.split(' ').take(2).collect();
+            finding = finding.suggest_kubectl(&format!("auth can-i {}", words.join(" ")));
+        }
+    }
+
+    (!missing.is_empty()).then_some(finding)
+}

@@ -1,0 +1,941 @@
+//! Table tests: which cluster a PVC belongs to, which PVCs can be deleted, and which can be
+//! expanded.
+
+mod properties;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::SignedDuration;
+
+use crate::decide::finding::NextCommand;
+use crate::decide::operation::plan::{LossToken, Refusal};
+use crate::decide::operation::testing::NO_OTHER_CONTROLLERS;
+use crate::model::disk::{ServerProcess, StateFile};
+use crate::model::fact::{Fact, Why};
+use crate::model::grastate::Grastate;
+use crate::model::kubernetes::{Mount, VolumeSource};
+use crate::model::manager::Manager;
+use crate::model::names::Ordinal;
+use crate::model::other_controllers::{Autoscaler, OtherControllers};
+use crate::model::snapshot::Snapshot;
+use crate::model::testing::{
+    galera_state_mut, healthy_galera, healthy_operator_view, healthy_replication,
+    make_unresponsive, noon, running_server_disk, server_report_mut, single_server_snapshot,
+    split_brain_galera, test_stateful_set,
+};
+use crate::model::volumes::{PodsByPvc, PvcDetails, StorageClass};
+
+use super::data_claim_template;
+use super::expand::{ExpansionDecision, decide_expansion, has_file_system_grown};
+use super::list::{NamespaceVolumes, VolumePosition, VolumeVerdict, list_claims};
+use super::logs::BinlogHistory;
+use super::ownership::{OwnershipEvidence, find_claim_ownership};
+use super::prune::{
+    LeftoverDecision, LeftoverVolumes, SurvivingData, autoscaler_refusal, confirm_surviving_data,
+    decide_leftover, find_leftovers, is_same_history, stateful_set_refusal, surviving_data,
+};
+
+fn bound_volume(name: &str) -> PvcDetails {
+    PvcDetails {
+        name: name.to_owned(),
+        uid: format!("uid-{name}"),
+        labels: BTreeMap::new(),
+        deletion_timestamp: None,
+        owner_pod: None,
+        phase: "Bound".to_owned(),
+        requested_size: Some("1Gi".to_owned()),
+        capacity: Some("1Gi".to_owned()),
+        storage_class: Some("standard".to_owned()),
+        volume_name: Some(format!("pv-{name}")),
+        conditions: Vec::new(),
+        resize_status: None,
+    }
+}
+
+fn data_volumes(count: u32) -> Vec<PvcDetails> {
+    (0..count)
+        .map(|ordinal| bound_volume(&format!("data-db-{ordinal}")))
+        .collect()
+}
+
+fn labelled_volume(name: &str, key: &str, value: &str) -> PvcDetails {
+    PvcDetails {
+        labels: BTreeMap::from([(key.to_owned(), value.to_owned())]),
+        ..bound_volume(name)
+    }
+}
+
+#[test]
+fn a_pvc_belongs_to_a_cluster_by_template_by_label_or_only_by_its_name() {
+    let mut set = test_stateful_set(3);
+    set.claim_templates = vec!["data".to_owned(), "log-bin".to_owned()];
+    let sets = [&set];
+    let all: BTreeSet<String> = ["db", "web"].map(str::to_owned).into();
+    let ownership_of = |claim: &PvcDetails, all: Option<&BTreeSet<String>>| {
+        find_claim_ownership(claim, &sets, all)
+            .map(|found| (found.stateful_set, found.ordinal.0, found.evidence))
+    };
+    let template = |name: &str| OwnershipEvidence::ClaimTemplate(name.to_owned());
+
+    assert_eq!(
+        ownership_of(&bound_volume("data-db-7"), Some(&all)),
+        Some(("db".to_owned(), 7, template("data")))
+    );
+    assert_eq!(
+        ownership_of(&bound_volume("log-bin-db-0"), None),
+        Some(("db".to_owned(), 0, template("log-bin")))
+    );
+
+    // A PVC of a StatefulSet that no longer exists.
+    assert_eq!(
+        ownership_of(&bound_volume("data-old-1"), Some(&all)),
+        Some(("old".to_owned(), 1, OwnershipEvidence::NameOnly))
+    );
+    assert_eq!(
+        ownership_of(&bound_volume("data-old-1"), None),
+        None,
+        "without a list of StatefulSets, this one may exist"
+    );
+
+    let operated = labelled_volume("galera-shop-2", "pvc.k8s.mariadb.com/role", "config");
+    let label = OwnershipEvidence::Label("label pvc.k8s.mariadb.com/role=config".to_owned());
+    assert_eq!(
+        ownership_of(&operated, None),
+        Some(("shop".to_owned(), 2, label))
+    );
+    let chart = labelled_volume(
+        "data-my-mariadb-0",
+        "app.kubernetes.io/name",
+        "mariadb-galera",
+    );
+    let label = OwnershipEvidence::Label("label app.kubernetes.io/name=mariadb-galera".to_owned());
+    assert_eq!(
+        ownership_of(&chart, Some(&all)),
+        Some(("my-mariadb".to_owned(), 0, label))
+    );
+
+    for other in [
+        bound_volume("data-web-0"),
+        bound_volume("uploads-old-0"),
+        bound_volume("data-0"),
+        bound_volume("data--0"),
+        bound_volume("data-old-01"),
+        bound_volume("data-old"),
+        labelled_volume("data-old-0", "app.kubernetes.io/name", "postgresql"),
+    ] {
+        assert_eq!(ownership_of(&other, Some(&all)), None, "{}", other.name);
+    }
+}
+
+#[test]
+fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_template() {
+    let mut snapshot = healthy_galera();
+    let set = &mut snapshot.objects.stateful_set;
+    let mount = |path: &str, volume: &str| Mount {
+        path: path.to_owned(),
+        volume: volume.to_owned(),
+        source: VolumeSource::Claim,
+        claim: None,
+    };
+    set.claim_templates = vec!["galera".to_owned(), "storage".to_owned()];
+    set.layout.mounts = vec![
+        mount("/etc/mysql/conf.d", "galera"),
+        mount("/var/lib/mysql", "storage"),
+    ];
+
+    assert_eq!(data_claim_template(&snapshot), Some("storage"));
+    for member in snapshot.members.values_mut() {
+        member.files = Fact::Unknown(Why::NotAsked);
+    }
+    assert_eq!(
+        data_claim_template(&snapshot),
+        Some("galera"),
+        "the first mount is the most likely one"
+    );
+    snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+    assert_eq!(data_claim_template(&snapshot), Some("storage"));
+    snapshot.objects.stateful_set.claim_templates.clear();
+    assert_eq!(
+        data_claim_template(&snapshot),
+        None,
+        "a PVC that the pod template names belongs to no ordinal"
+    );
+}
+
+/// A StatefulSet without claim templates: every pod mounts the PVC that the pod template names.
+fn with_named_claim(mut snapshot: Snapshot) -> Snapshot {
+    let set = &mut snapshot.objects.stateful_set;
+    set.claim_templates.clear();
+    let volume = set.layout.mounts[0].volume.clone();
+    set.layout.named_claims = BTreeMap::from([(volume, "mysql-pv-claim".to_owned())]);
+    snapshot
+}
+
+#[test]
+fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
+    let volumes = [bound_volume("mysql-pv-claim"), bound_volume("uploads")];
+    let list_entry_of = |snapshot: &Snapshot, mounted: &[&str]| {
+        let pods = mounted.iter().map(|pod| (*pod).to_owned()).collect();
+        let mounts = Fact::Known(PodsByPvc::from([("mysql-pv-claim".to_owned(), pods)]));
+        assert_eq!(find_leftovers(snapshot, &volumes, &mounts), []);
+        let sets = Fact::Known(BTreeSet::from(["db".to_owned()]));
+        let reclaim = Fact::Known(BTreeMap::new());
+        let clusters = std::slice::from_ref(snapshot);
+        let seen = NamespaceVolumes {
+            namespace: "shop",
+            inspected: &BTreeMap::new(),
+            clusters,
+            volumes: &volumes,
+            mounts: &mounts,
+            stateful_set_names: &sets,
+            reclaim_policies: &reclaim,
+        };
+        let [entry] = &list_claims(&seen, None)[..] else {
+            panic!("one PVC belongs to db")
+        };
+        (
+            entry.position.clone(),
+            entry.used_bytes.known().is_ok(),
+            entry.verdict.clone(),
+        )
+    };
+
+    let alone = with_named_claim(single_server_snapshot());
+    let (stands, is_measured, verdict) = list_entry_of(&alone, &["db-0"]);
+    assert!(
+        matches!(stands, VolumePosition::Gtid(_)) && is_measured && verdict == VolumeVerdict::InUse,
+        "{stands:?} {verdict:?}"
+    );
+
+    let shared = with_named_claim(healthy_galera());
+    let (stands, _, verdict) = list_entry_of(&shared, &["db-0", "db-1", "db-2"]);
+    assert!(
+        matches!(stands, VolumePosition::Unknown(_)) && verdict == VolumeVerdict::InUse,
+        "each pod has its own folder: {stands:?}"
+    );
+
+    let mut stopped = alone.clone();
+    stopped.objects.stateful_set.replicas = 0;
+    stopped.members.clear();
+    assert!(
+        matches!(list_entry_of(&stopped, &[]).2, VolumeVerdict::Keep(why) if why.contains("nowhere else"))
+    );
+
+    let ExpansionDecision::Refuse(refusal) =
+        decide_expansion(&alone, &volumes, &[], &"20Gi".parse().unwrap()).unwrap()
+    else {
+        panic!("it expands")
+    };
+    assert!(
+        refusal.summary.contains("mysql-pv-claim") && refusal.suggested_commands.len() == 1,
+        "{refusal:?}"
+    );
+}
+
+fn custody_without_autoscalers() -> OtherControllers {
+    OtherControllers {
+        horizontal_autoscalers: Fact::Known(Vec::new()),
+        vertical_autoscalers: Fact::Known(Vec::new()),
+        ..NO_OTHER_CONTROLLERS
+    }
+}
+
+fn operator_cluster_with(
+    change: impl FnOnce(&mut crate::model::operator::OperatorView),
+) -> Snapshot {
+    let mut snapshot = healthy_galera();
+    let mut view = healthy_operator_view();
+    change(&mut view);
+    let owner = crate::model::kubernetes::ControllerRef {
+        api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
+        kind: "MariaDB".to_owned(),
+        name: "db".to_owned(),
+        uid: view.uid.clone(),
+    };
+    snapshot.objects.stateful_set.owner = Some(owner);
+    snapshot.objects.manager =
+        Manager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+    snapshot
+}
+
+fn refusal_code(refusal: Option<Refusal>) -> Option<&'static str> {
+    refusal.map(|refusal| refusal.rule.code)
+}
+
+#[test]
+fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
+    type Change = fn(&mut Snapshot);
+    let changes: [(Change, Option<&str>); 4] = [
+        (|_| {}, None),
+        (
+            |snapshot| snapshot.objects.stateful_set.replicas = 0,
+            Some("MDB755"),
+        ),
+        (
+            |snapshot| snapshot.objects.stateful_set.generation += 1,
+            Some("MDB755"),
+        ),
+        (
+            |snapshot| snapshot.objects.stateful_set.deletion_timestamp = Some(snapshot.taken_at),
+            Some("MDB705"),
+        ),
+    ];
+
+    for (change, expected) in changes {
+        let mut snapshot = healthy_galera();
+        change(&mut snapshot);
+        assert_eq!(
+            refusal_code(stateful_set_refusal(&snapshot, None).unwrap()),
+            expected
+        );
+    }
+
+    let wants_more = operator_cluster_with(|view| view.spec.replicas = 5);
+    assert_eq!(
+        refusal_code(stateful_set_refusal(&wants_more, None).unwrap()),
+        Some("MDB755")
+    );
+    assert_eq!(
+        refusal_code(stateful_set_refusal(&operator_cluster_with(|_| {}), None).unwrap()),
+        None
+    );
+    let mut unread = operator_cluster_with(|_| {});
+    let why = Why::Forbidden("get mariadbs".to_owned());
+    unread.objects.manager =
+        Manager::detect(&unread.objects.stateful_set, Fact::Unknown(why.clone()));
+    assert_eq!(
+        stateful_set_refusal(&unread, None),
+        Err(why),
+        "the desired number is unknown"
+    );
+
+    let scaled = OtherControllers {
+        horizontal_autoscalers: Fact::Known(vec![Autoscaler::Keda("shop".to_owned())]),
+        ..custody_without_autoscalers()
+    };
+    assert_eq!(
+        refusal_code(autoscaler_refusal("db", &scaled)),
+        Some("MDB704")
+    );
+}
+
+#[test]
+fn every_member_and_the_whole_cluster_must_be_healthy() {
+    assert!(matches!(
+        surviving_data(&healthy_galera()),
+        Ok(SurvivingData::Galera { .. })
+    ));
+    assert!(
+        matches!(surviving_data(&healthy_replication()), Ok(SurvivingData::Replication { logs }) if logs.replica_positions.len() == 2)
+    );
+
+    let mut one_logs_little = healthy_replication();
+    server_report_mut(&mut one_logs_little, 2)
+        .binlog
+        .logs_replica_updates = false;
+    assert!(
+        matches!(
+            surviving_data(&one_logs_little),
+            Ok(SurvivingData::NotComparable(_))
+        ),
+        "what this replica applied is in no log"
+    );
+    assert!(matches!(
+        surviving_data(&single_server_snapshot()),
+        Ok(SurvivingData::NotComparable(_))
+    ));
+
+    type Change = fn(&mut Snapshot);
+    let changes: [(Change, &str); 6] = [
+        (
+            |snapshot| make_unresponsive(snapshot, 1),
+            "db-1 does not respond",
+        ),
+        (
+            |snapshot| snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None,
+            "db-2 has no pod",
+        ),
+        (
+            |snapshot| {
+                snapshot
+                    .members
+                    .get_mut(&Ordinal(0))
+                    .unwrap()
+                    .pod
+                    .as_mut()
+                    .unwrap()
+                    .is_ready = false;
+            },
+            "db-0 is not Ready",
+        ),
+        (
+            |snapshot| {
+                snapshot
+                    .members
+                    .get_mut(&Ordinal(0))
+                    .unwrap()
+                    .pod
+                    .as_mut()
+                    .unwrap()
+                    .deletion_timestamp = Some(snapshot.taken_at);
+            },
+            "being deleted",
+        ),
+        (
+            |snapshot| {
+                galera_state_mut(snapshot, 1).status.local_state_uuid = uuid::Uuid::from_u128(7);
+            },
+            "another state UUID",
+        ),
+        (
+            |snapshot| galera_state_mut(snapshot, 1).status.last_committed = None,
+            "last commit",
+        ),
+    ];
+
+    for (change, expected_text) in changes {
+        let mut snapshot = healthy_galera();
+        change(&mut snapshot);
+        let wrong = surviving_data(&snapshot).unwrap_err().join("; ");
+        assert!(wrong.contains(expected_text), "{expected_text}: {wrong}");
+    }
+
+    assert!(surviving_data(&split_brain_galera()).is_err());
+    let mut stopped = healthy_replication();
+    server_report_mut(&mut stopped, 1).channels[0].is_sql_thread_running = false;
+    assert!(
+        surviving_data(&stopped).is_err(),
+        "a replica that has stopped replicating"
+    );
+
+    // All members have what the last of them has.
+    let mut apart = healthy_galera();
+    galera_state_mut(&mut apart, 0).status.last_committed = Some(90);
+    galera_state_mut(&mut apart, 1).status.last_committed = Some(70);
+    galera_state_mut(&mut apart, 2).status.last_committed = Some(80);
+    assert!(matches!(
+        surviving_data(&apart),
+        Ok(SurvivingData::Galera { committed: 70, .. })
+    ));
+}
+
+#[test]
+fn both_checks_must_agree_and_nothing_may_have_changed() {
+    let later = |snapshot: &Snapshot| {
+        let mut later = snapshot.clone();
+        later.taken_at += SignedDuration::from_secs(9);
+        later
+    };
+
+    let first = healthy_galera();
+    assert!(confirm_surviving_data(&first, &later(&first)).is_ok());
+    let mut down = later(&first);
+    make_unresponsive(&mut down, 1);
+    for (one, other) in [(&first, &down), (&down, &first)] {
+        assert_eq!(
+            confirm_surviving_data(one, other).unwrap_err().rule.code,
+            "MDB756"
+        );
+    }
+
+    let mut moved = later(&first);
+    moved
+        .members
+        .get_mut(&Ordinal(2))
+        .unwrap()
+        .pod
+        .as_mut()
+        .unwrap()
+        .uid = "new".to_owned();
+    let refusal = confirm_surviving_data(&first, &moved).unwrap_err();
+    assert!(
+        refusal.evidence.join(";").contains("db-2 was replaced"),
+        "{refusal:?}"
+    );
+}
+
+fn known_mounts(pairs: &[(&str, &str)]) -> Fact<PodsByPvc> {
+    let mut mounts = PodsByPvc::new();
+    for (claim, pod) in pairs {
+        mounts
+            .entry((*claim).to_owned())
+            .or_default()
+            .insert((*pod).to_owned());
+    }
+    Fact::Known(mounts)
+}
+
+#[test]
+fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them() {
+    let snapshot = healthy_galera();
+    let mut all = data_volumes(6);
+    all[4].deletion_timestamp = Some(snapshot.taken_at);
+    all.push(bound_volume("data-other-3"));
+    let leftover_volumes = find_leftovers(
+        &snapshot,
+        &all,
+        &known_mounts(&[("data-db-5", "copy"), ("data-db-0", "db-0")]),
+    );
+    let ordinals: Vec<u32> = leftover_volumes
+        .iter()
+        .map(|leftover| leftover.ordinal.0)
+        .collect();
+    assert_eq!(
+        ordinals,
+        [3, 5],
+        "PVCs that are being deleted are not listed"
+    );
+    assert!(leftover_volumes[0].is_unused() && !leftover_volumes[1].is_unused());
+
+    let unknown = find_leftovers(
+        &snapshot,
+        &all,
+        &Fact::Unknown(Why::Forbidden("list pods".to_owned())),
+    );
+    assert!(!unknown[0].is_unused());
+    assert!(matches!(
+        decide_leftover(
+            &unknown[0],
+            None,
+            &SurvivingData::NotComparable(String::new()),
+            &[]
+        ),
+        LeftoverDecision::Keep { loss: None, .. }
+    ));
+
+    // Its pod still exists, although the list of mounts is empty.
+    let mut stays = healthy_galera();
+    stays.objects.stateful_set.replicas = 2;
+    let leftover_volumes = find_leftovers(&stays, &data_volumes(3), &known_mounts(&[]));
+    assert!(
+        matches!(decide_leftover(&leftover_volumes[0], None, &SurvivingData::NotComparable(String::new()), &[]), LeftoverDecision::Keep { reason, .. } if reason.contains("db-2"))
+    );
+}
+
+#[test]
+fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
+    let mut snapshot = healthy_galera();
+    snapshot.objects.stateful_set.claim_templates = vec!["config".to_owned(), "data".to_owned()];
+    let leftover_volumes = find_leftovers(
+        &snapshot,
+        &[bound_volume("config-db-3"), bound_volume("data-db-3")],
+        &known_mounts(&[]),
+    );
+    assert_eq!(leftover_volumes[0].claims[0].name, "data-db-3");
+    let LeftoverDecision::Keep {
+        loss: Some(loss), ..
+    } = decide_leftover(
+        &leftover_volumes[0],
+        None,
+        &SurvivingData::NotComparable(String::new()),
+        &[],
+    )
+    else {
+        panic!("it was not read")
+    };
+    assert_eq!(
+        loss,
+        LossToken("data-db-3:unknown:uid-data-db-3".to_owned())
+    );
+}
+
+fn volumes_with(change: impl FnOnce(&mut Vec<PvcDetails>)) -> Vec<PvcDetails> {
+    let mut all = data_volumes(4);
+    change(&mut all);
+    all
+}
+
+fn decide_with_class(
+    all: &[PvcDetails],
+    allows_expansion: Option<bool>,
+    size: &str,
+) -> ExpansionDecision {
+    let class = allows_expansion.map(|allows_expansion| StorageClass {
+        name: "standard".to_owned(),
+        allows_expansion,
+    });
+    decide_expansion(
+        &healthy_galera(),
+        all,
+        &[("standard", Fact::Known(class))],
+        &size.parse().unwrap(),
+    )
+    .unwrap()
+}
+
+#[test]
+fn what_cannot_be_expanded_is_refused_before_anything_changes() {
+    type Change = fn(&mut Vec<PvcDetails>);
+    let changes: [(Change, Option<bool>, &str, &str); 9] = [
+        (|_| {}, Some(false), "2Gi", "MDB758"),
+        (|_| {}, None, "2Gi", "MDB758"),
+        (|_| {}, Some(true), "512Mi", "MDB759"),
+        (
+            |all| all[1].requested_size = Some("3Gi".to_owned()),
+            Some(true),
+            "2Gi",
+            "MDB759",
+        ),
+        (|all| drop(all.remove(1)), Some(true), "2Gi", "MDB761"),
+        (
+            |all| all[1].deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH),
+            Some(true),
+            "2Gi",
+            "MDB761",
+        ),
+        (
+            |all| all[1].phase = "Pending".to_owned(),
+            Some(true),
+            "2Gi",
+            "MDB761",
+        ),
+        (
+            |all| all[1].storage_class = None,
+            Some(true),
+            "2Gi",
+            "MDB761",
+        ),
+        (
+            |all| all[1].resize_status = Some("NodeResizeInfeasible".to_owned()),
+            Some(true),
+            "2Gi",
+            "MDB761",
+        ),
+    ];
+
+    for (change, allows_expansion, size, expected) in changes {
+        match decide_with_class(&volumes_with(change), allows_expansion, size) {
+            ExpansionDecision::Refuse(refusal) => {
+                assert_eq!(refusal.rule.code, expected, "{refusal:?}");
+            }
+            other => panic!("{expected}: {other:?}"),
+        }
+    }
+
+    let unread = Fact::Unknown(Why::Forbidden("get storageclasses".to_owned()));
+    let asked = decide_expansion(
+        &healthy_galera(),
+        &data_volumes(3),
+        &[("standard", unread)],
+        &"2Gi".parse().unwrap(),
+    );
+    assert!(
+        asked.is_err(),
+        "a class that cannot be read may not allow expansion"
+    );
+
+    let mut sizeless = data_volumes(3);
+    sizeless[0].requested_size = None;
+    assert!(decide_expansion(&healthy_galera(), &sizeless, &[], &"2Gi".parse().unwrap()).is_err());
+}
+
+#[test]
+fn only_volumes_of_members_are_expanded_and_only_once() {
+    let grows = |all: &[PvcDetails]| match decide_with_class(all, Some(true), "2Gi") {
+        ExpansionDecision::Expand(growths) => growths
+            .iter()
+            .map(|growth| (growth.ordinal.0, growth.is_already_requested))
+            .collect::<Vec<_>>(),
+        ExpansionDecision::NothingToDo => Vec::new(),
+        ExpansionDecision::Refuse(refusal) => panic!("{refusal:?}"),
+    };
+
+    assert_eq!(
+        grows(&data_volumes(4)),
+        [(0, false), (1, false), (2, false)],
+        "not the left-over one"
+    );
+    let done = |all: &mut Vec<PvcDetails>| {
+        (all[0].requested_size, all[0].capacity) =
+            (Some("2048Mi".to_owned()), Some("2Gi".to_owned()));
+        (all[1].requested_size, all[1].capacity) = (Some("2Gi".to_owned()), Some("1Gi".to_owned()));
+    };
+    assert_eq!(
+        grows(&volumes_with(done)),
+        [(1, true), (2, false)],
+        "one is done, one was requested"
+    );
+
+    let all_done = volumes_with(|all| {
+        all.iter_mut().for_each(|volume| {
+            (volume.requested_size, volume.capacity) =
+                (Some("2Gi".to_owned()), Some("2Gi".to_owned()));
+        });
+    });
+    assert_eq!(grows(&all_done), []);
+    let pending = volumes_with(|all| {
+        all.clone_from(&all_done);
+        all[2].conditions = vec!["FileSystemResizePending".to_owned()];
+    });
+    assert_eq!(grows(&pending), [(2, true)]);
+}
+
+#[test]
+fn the_operators_object_sets_the_size_of_its_volumes() {
+    let size = "2Gi".parse().unwrap();
+    let Ok(ExpansionDecision::Refuse(refusal)) =
+        decide_expansion(&operator_cluster_with(|_| {}), &data_volumes(3), &[], &size)
+    else {
+        panic!("refused")
+    };
+    assert_eq!(refusal.rule.code, "MDB760");
+    let NextCommand::Kubectl(words) = &refusal.suggested_commands[0] else {
+        panic!("kubectl")
+    };
+    assert_eq!(
+        words.join(" "),
+        "patch mariadbs.k8s.mariadb.com db --type merge -p {\"spec\":{\"storage\":{\"size\":\"2Gi\"}}}"
+    );
+
+    let mut down = healthy_galera();
+    down.objects.stateful_set.replicas = 0;
+    assert!(
+        matches!(decide_expansion(&down, &data_volumes(3), &[], &size), Ok(ExpansionDecision::Refuse(refusal)) if refusal.rule.code == "MDB761")
+    );
+}
+
+#[test]
+fn an_expanded_file_system_is_recognised_by_its_growth_or_its_size() {
+    let size = "2Gi".parse().unwrap();
+    assert!(!has_file_system_grown(1 << 30, Some(1 << 30), &size));
+    assert!(has_file_system_grown((1 << 30) + 1, Some(1 << 30), &size));
+    // It was expanded before this run.
+    assert!(has_file_system_grown(
+        2_000_000_000,
+        Some(2_000_000_000),
+        &size
+    ));
+    assert!(!has_file_system_grown(1 << 30, None, &size));
+}
+
+#[test]
+fn the_list_shows_what_is_known_of_each_pvc() {
+    let mut snapshot = healthy_galera();
+    let all = [
+        data_volumes(4),
+        vec![
+            bound_volume("data-old-0"),
+            labelled_volume("storage-gone-0", "pvc.k8s.mariadb.com/role", "storage"),
+        ],
+    ]
+    .concat();
+    let mounted = known_mounts(&[
+        ("data-db-0", "db-0"),
+        ("data-db-1", "db-1"),
+        ("data-db-2", "db-2"),
+    ]);
+    let sets = Fact::Known(BTreeSet::from(["db".to_owned()]));
+    let reclaim = Fact::Unknown(Why::Forbidden("get persistentvolumes".to_owned()));
+    let inspected = std::cell::RefCell::new(BTreeMap::new());
+
+    let list = |snapshot: &Snapshot, only: Option<&str>| {
+        let clusters = [snapshot.clone()];
+        let seen = NamespaceVolumes {
+            namespace: "shop",
+            clusters: &clusters,
+            inspected: &inspected.borrow(),
+            volumes: &all,
+            mounts: &mounted,
+            stateful_set_names: &sets,
+            reclaim_policies: &reclaim,
+        };
+        list_claims(&seen, only)
+    };
+
+    let found = list(&snapshot, None);
+    let verdicts: Vec<(&str, &VolumeVerdict)> = found
+        .iter()
+        .map(|entry| (entry.volume.name.as_str(), &entry.verdict))
+        .collect();
+    assert_eq!(verdicts[0], ("data-db-0", &VolumeVerdict::InUse));
+    assert!(
+        matches!(found[0].position, VolumePosition::Galera { .. })
+            && found[0].used_bytes.known().is_ok()
+    );
+    assert!(
+        matches!(verdicts[3], ("data-db-3", VolumeVerdict::Keep(why)) if why.contains("--inspect")),
+        "{verdicts:?}"
+    );
+    assert!(
+        matches!(verdicts[4], ("storage-gone-0", VolumeVerdict::Keep(why)) if why.contains("pvc.k8s.mariadb.com/role")),
+        "{verdicts:?}"
+    );
+    assert!(
+        matches!(verdicts[5], ("data-old-0", VolumeVerdict::Keep(why)) if why.contains("only its name")),
+        "{verdicts:?}"
+    );
+    assert_eq!(list(&snapshot, Some("db")).len(), 4);
+    assert!(
+        found
+            .iter()
+            .all(|entry| matches!(entry.reclaim_policy, Fact::Unknown(Why::Forbidden(_))))
+    );
+
+    // Its data was read, and it can be deleted; or it cannot, because a member is down.
+    let uuid = galera_state_mut(&mut snapshot, 0).status.cluster_state_uuid;
+    let state = Grastate {
+        version: None,
+        uuid,
+        seqno: Some(1),
+        safe_to_bootstrap: Some(false),
+    };
+    let files = crate::model::disk::Disk {
+        grastate: StateFile::Parsed(state),
+        process: ServerProcess::NotRunning,
+        ..running_server_disk(None)
+    };
+
+    inspected
+        .borrow_mut()
+        .insert("db-3".to_owned(), Fact::Known(files));
+    let entry = list(&snapshot, Some("db")).pop().unwrap();
+    assert!(
+        matches!(entry.verdict, VolumeVerdict::Prunable(_))
+            && entry.position == VolumePosition::Galera { uuid, seqno: 1 },
+        "{entry:?}"
+    );
+    make_unresponsive(&mut snapshot, 1);
+    assert!(
+        matches!(list(&snapshot, Some("db")).pop().unwrap().verdict, VolumeVerdict::Keep(why) if why.contains("db-1"))
+    );
+}
+
+/// `whenDeleted: Delete` marks the PVCs of a deleted StatefulSet, and they are deleted when its
+/// last pods end.
+#[test]
+fn the_data_of_a_pvc_that_is_being_deleted_can_still_be_kept() {
+    let mut terminating = labelled_volume("storage-gone-0", "pvc.k8s.mariadb.com/role", "storage");
+    terminating.deletion_timestamp = Some(noon());
+    let verdict = |policy: &str| {
+        let reclaim = Fact::Known(BTreeMap::from([(
+            "pv-storage-gone-0".to_owned(),
+            policy.to_owned(),
+        )]));
+        let mounts = known_mounts(&[]);
+        let sets = Fact::Known(BTreeSet::new());
+        let volumes = std::slice::from_ref(&terminating);
+        let seen = NamespaceVolumes {
+            namespace: "shop",
+            inspected: &BTreeMap::new(),
+            clusters: &[],
+            volumes,
+            mounts: &mounts,
+            stateful_set_names: &sets,
+            reclaim_policies: &reclaim,
+        };
+        list_claims(&seen, None).pop().unwrap().verdict
+    };
+
+    assert!(
+        matches!(verdict("Delete"), VolumeVerdict::Terminating(Some(how)) if how.contains("patch pv pv-storage-gone-0 -p '{"))
+    );
+    assert_eq!(verdict("Retain"), VolumeVerdict::Terminating(None));
+}
+
+/// The binary log of a replica that stopped gracefully shows the data on its volume.
+#[test]
+fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
+    let leftover_with_log = |logged: Option<&str>| {
+        let mut files = running_server_disk(None);
+        (files.process, files.grastate) = (ServerProcess::NotRunning, StateFile::Absent);
+        files.binlog_states = logged
+            .map(|state| ("binlog".to_owned(), state.parse().unwrap()))
+            .into_iter()
+            .collect();
+        let leftover =
+            find_leftovers(&healthy_replication(), &data_volumes(4), &known_mounts(&[])).remove(0);
+        LeftoverVolumes {
+            files: Fact::Known(files),
+            ..leftover
+        }
+    };
+
+    let surviving_logs = |primary: &str, replica: &str| {
+        let replica_positions = [("db-1".to_owned(), replica.parse().unwrap())].into();
+        SurvivingData::Replication {
+            logs: BinlogHistory {
+                primary_state: primary.parse().unwrap(),
+                replica_positions,
+                log_name: "binlog".to_owned(),
+            },
+        }
+    };
+
+    let members = surviving_logs("0-1-120,0-2-100", "0-1-110");
+    let describe_decision = |logged: Option<&str>, members: &SurvivingData| match decide_leftover(
+        &leftover_with_log(logged),
+        None,
+        members,
+        &[],
+    ) {
+        LeftoverDecision::Delete { reason, loss: None } => format!("goes: {reason}"),
+        LeftoverDecision::Keep {
+            reason,
+            loss: Some(loss),
+        } => format!("stays: {reason} [{}]", loss.0),
+        other => panic!("{other:?}"),
+    };
+    assert!(
+        describe_decision(Some("0-2-100,0-1-110"), &members).starts_with("goes: every member has")
+    );
+    // A replica is behind; a former primary; an unknown server.
+    for (logged, expected_loss) in [
+        ("0-1-115,0-2-100", "[data-db-3:0-1-111..115]"),
+        ("0-1-100,0-2-104", "[data-db-3:0-2-101..104]"),
+        ("0-1-100,0-9-7,1-2-3", "[data-db-3:0-9-1..7+1-2-1..3]"),
+    ] {
+        let decision = describe_decision(Some(logged), &members);
+        assert!(
+            decision.starts_with("stays: its log has transactions")
+                && decision.ends_with(expected_loss),
+            "{decision}"
+        );
+        let accepted: Vec<LossToken> = expected_loss
+            .trim_matches(['[', ']'])
+            .split('+')
+            .map(|part| LossToken(part.to_owned()))
+            .collect();
+        assert!(
+            matches!(
+                decide_leftover(&leftover_with_log(Some(logged)), None, &members, &accepted),
+                LeftoverDecision::Delete { .. }
+            ),
+            "{expected_loss}"
+        );
+        assert!(
+            matches!(
+                decide_leftover(
+                    &leftover_with_log(Some(logged)),
+                    None,
+                    &members,
+                    &accepted[1..]
+                ),
+                LeftoverDecision::Keep { .. }
+            ),
+            "{expected_loss}"
+        );
+    }
+
+    for (logged, members) in [
+        (None, &members),
+        (Some(""), &members),
+        (
+            Some("0-1-100"),
+            &SurvivingData::NotComparable(String::new()),
+        ),
+    ] {
+        let decision = describe_decision(logged, members);
+        assert!(
+            decision.starts_with("stays") && decision.contains("[data-db-3:unknown:"),
+            "{decision}"
+        );
+    }
+
+    let later = surviving_logs("0-1-130,0-2-100", "0-1-130");
+    assert!(is_same_history(&members, &later) && is_same_history(&later, &members));
+    let another = surviving_logs("0-1-119,0-2-130", "0-1-119");
+    assert!(
+        !is_same_history(&members, &another),
+        "the primary has lost transactions"
+    );
+}

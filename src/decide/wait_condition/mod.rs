@@ -1,0 +1,330 @@
+//! The conditions of `wait`: whether one check meets them, and whether a second one confirms that.
+
+mod waiting;
+
+use std::fmt;
+
+use crate::model::galera::GaleraComponents;
+use crate::model::names::Ordinal;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+use crate::model::wsrep::LocalState;
+
+use super::verdict::{ClusterState, compute_verdict};
+
+pub use waiting::{ConditionWaiter, WaitProgress};
+
+/// A condition that `wait` waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WaitCondition {
+    /// The verdict is Healthy.
+    Healthy,
+    /// Every member is Synced in one primary component; every replica replicates and has caught up.
+    Synced,
+    /// Galera: this pod is Synced in the primary component. Replication: it is writable and all
+    /// others replicate from it.
+    Primary(String),
+}
+
+impl fmt::Display for WaitCondition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Healthy => f.write_str("healthy"),
+            Self::Synced => f.write_str("synced"),
+            Self::Primary(pod) => write!(f, "primary={pod}"),
+        }
+    }
+}
+
+/// Whether a condition is met.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConditionState {
+    Met,
+    /// The condition is not met yet. Each entry names one thing that is missing.
+    NotYet(Vec<String>),
+    /// Waiting cannot help, for this reason.
+    Impossible(String),
+}
+
+impl ConditionState {
+    fn from_missing(missing: Vec<String>) -> Self {
+        if missing.is_empty() {
+            Self::Met
+        } else {
+            Self::NotYet(missing)
+        }
+    }
+}
+
+/// Evaluates a condition against one check of the cluster.
+#[must_use]
+pub fn evaluate_condition(condition: &WaitCondition, snapshot: &Snapshot) -> ConditionState {
+    if snapshot.objects.stateful_set.replicas == 0
+        && !matches!(condition, WaitCondition::Primary(_))
+    {
+        return ConditionState::NotYet(vec![format!(
+            "{} is scaled to 0: no server runs",
+            snapshot.target
+        )]);
+    }
+
+    match condition {
+        WaitCondition::Healthy => {
+            let verdict = compute_verdict(snapshot);
+            ConditionState::from_missing(if verdict.state == ClusterState::Healthy {
+                Vec::new()
+            } else {
+                vec![verdict.headline]
+            })
+        }
+        WaitCondition::Synced => evaluate_synced(snapshot),
+        WaitCondition::Primary(pod) => evaluate_primary(pod, snapshot),
+    }
+}
+
+fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
+    let topology = Topology::from_snapshot(snapshot);
+    let set = &snapshot.objects.stateful_set;
+    if set.replicas == 1 && !matches!(topology, Topology::Galera | Topology::Replication { .. }) {
+        return ConditionState::Impossible(format!(
+            "{} has one server, which is not a Galera member: there is no other server to be in sync with",
+            snapshot.target
+        ));
+    }
+
+    match topology {
+        Topology::Galera => ConditionState::from_missing(galera_sync_gaps(snapshot)),
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if set.replicas == 1 => ConditionState::Impossible(format!(
+            "the replicas of {} are outside of this StatefulSet: wait for the StatefulSet that they belong to",
+            snapshot.pod_name(primary)
+        )),
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => ConditionState::from_missing(replication_sync_gaps(snapshot, Some(primary))),
+        Topology::Replication {
+            primary: Primary::Outside { .. },
+        } => ConditionState::from_missing(replication_sync_gaps(snapshot, None)),
+        Topology::Replication { .. } => ConditionState::NotYet(vec![
+            "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
+        ]),
+        Topology::Single | Topology::Independent => {
+            ConditionState::NotYet(vec!["no server replicates from another one".to_owned()])
+        }
+        Topology::Unknown { .. } => ConditionState::NotYet(describe_unresponsive_servers(snapshot)),
+    }
+}
+
+fn galera_sync_gaps(snapshot: &Snapshot) -> Vec<String> {
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let primaries: Vec<_> = groups.primary_components().collect();
+    let [component] = primaries[..] else {
+        let problem = if primaries.is_empty() {
+            "there is no primary component"
+        } else {
+            "there is more than one primary component"
+        };
+        return [
+            vec![problem.to_owned()],
+            describe_unresponsive_servers(snapshot),
+        ]
+        .concat();
+    };
+
+    let mut missing = describe_unresponsive_servers(snapshot);
+    for ordinal in snapshot.objects.stateful_set.desired_ordinals() {
+        let name = snapshot.pod_name(ordinal);
+        let Some(galera) =
+            responding_server(snapshot, ordinal).and_then(|server| server.galera.as_ref())
+        else {
+            continue;
+        };
+        let status = &galera.status;
+        if !component.ordinals.contains(&ordinal) {
+            missing.push(format!("{name} is not in the primary component"));
+        } else if status.local_state != LocalState::Synced {
+            missing.push(format!("{name} is {}", status.state_comment));
+        } else if !status.is_serving() {
+            missing.push(format!("{name} accepts no statements"));
+        } else if status.cluster_state_uuid.is_nil() {
+            missing.push(format!("the cluster of {name} has a zero UUID"));
+        }
+    }
+
+    missing
+}
+
+/// What is missing until all replicas have caught up. `primary` is `None` if it is outside of this
+/// StatefulSet.
+fn replication_sync_gaps(snapshot: &Snapshot, primary: Option<Ordinal>) -> Vec<String> {
+    let mut missing = describe_unresponsive_servers(snapshot);
+    missing.extend(describe_stopped_replicas(snapshot, primary));
+    let undelayed =
+        responding_replicas(snapshot, primary).filter(|(_, server)| !is_delayed(server));
+    missing.extend(undelayed.filter_map(|(name, server)| {
+        let lag = server
+            .channels
+            .iter()
+            .filter_map(|channel| channel.lag_seconds)
+            .max()?;
+        (lag > 1).then(|| format!("{name} is {lag} s behind"))
+    }));
+    missing
+}
+
+fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
+    let set = &snapshot.objects.stateful_set;
+    let Some(ordinal) =
+        Ordinal::from_pod_name(&set.name, pod).filter(|ordinal| set.includes_ordinal(*ordinal))
+    else {
+        let pods: Vec<String> = set
+            .desired_ordinals()
+            .map(|ordinal| snapshot.pod_name(ordinal))
+            .collect();
+        let pods = if pods.is_empty() {
+            "none, it is scaled to 0".to_owned()
+        } else {
+            pods.join(", ")
+        };
+        return ConditionState::Impossible(format!(
+            "{pod} is not a pod of {}; its pods: {pods}",
+            snapshot.target
+        ));
+    };
+
+    match Topology::from_snapshot(snapshot) {
+        Topology::Galera => {
+            let groups = GaleraComponents::from_snapshot(snapshot);
+            let primaries: Vec<_> = groups.primary_components().collect();
+            let [component] = primaries[..] else {
+                return ConditionState::NotYet(vec![format!(
+                    "there are {} primary components",
+                    primaries.len()
+                )]);
+            };
+            let galera =
+                responding_server(snapshot, ordinal).and_then(|server| server.galera.as_ref());
+            ConditionState::from_missing(match galera {
+                None => vec![describe_unresponsive_server(snapshot, ordinal)],
+                Some(_) if !component.ordinals.contains(&ordinal) => {
+                    vec![format!("{pod} is not in the primary component")]
+                }
+                Some(galera) if galera.status.local_state != LocalState::Synced => {
+                    vec![format!("{pod} is {}", galera.status.state_comment)]
+                }
+                Some(galera) if !galera.status.is_serving() => {
+                    vec![format!("{pod} accepts no statements")]
+                }
+                Some(_) => Vec::new(),
+            })
+        }
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if primary == ordinal => {
+            let mut missing = describe_unresponsive_servers(snapshot);
+            if responding_server(snapshot, ordinal).is_some_and(|server| server.read_only) {
+                missing.push(format!("{pod} is read-only"));
+            }
+            let writable = responding_replicas(snapshot, Some(ordinal))
+                .filter(|(_, server)| !server.read_only);
+            missing.extend(writable.map(|(name, _)| format!("{name} is writable, too")));
+            missing.extend(describe_stopped_replicas(snapshot, Some(ordinal)));
+            ConditionState::from_missing(missing)
+        }
+        Topology::Replication {
+            primary: Primary::Pod(other),
+        } => ConditionState::NotYet(vec![format!("the primary is {}", snapshot.pod_name(other))]),
+        Topology::Replication {
+            primary: Primary::Outside { host, .. },
+        } => ConditionState::NotYet(vec![format!(
+            "the primary is {host}, outside of this StatefulSet"
+        )]),
+        Topology::Replication { .. } => ConditionState::NotYet(vec![
+            "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
+        ]),
+        Topology::Single => {
+            let read_only =
+                responding_server(snapshot, ordinal).is_none_or(|server| server.read_only);
+            ConditionState::from_missing(if read_only {
+                vec![format!("{pod} is read-only")]
+            } else {
+                Vec::new()
+            })
+        }
+        Topology::Independent => {
+            ConditionState::NotYet(vec!["no server replicates from another one".to_owned()])
+        }
+        Topology::Unknown { .. } => ConditionState::NotYet(describe_unresponsive_servers(snapshot)),
+    }
+}
+
+/// A message for each replica whose threads do not run, or that does not replicate.
+fn describe_stopped_replicas(
+    snapshot: &Snapshot,
+    primary: Option<Ordinal>,
+) -> impl Iterator<Item = String> {
+    responding_replicas(snapshot, primary).filter_map(|(name, server)| {
+        if server.channels.is_empty() {
+            return Some(format!("{name} does not replicate from any server"));
+        }
+        let channel = server
+            .channels
+            .iter()
+            .find(|channel| !channel.is_running())?;
+        Some(format!(
+            "replication from {} does not run on {name}{}",
+            channel.source_host,
+            channel.error_suffix()
+        ))
+    })
+}
+
+fn is_delayed(server: &Server) -> bool {
+    server
+        .channels
+        .iter()
+        .any(|channel| channel.delay_seconds > 0)
+}
+
+/// Every server that responded, except the primary.
+fn responding_replicas(
+    snapshot: &Snapshot,
+    primary: Option<Ordinal>,
+) -> impl Iterator<Item = (String, &Server)> {
+    let wanted = snapshot
+        .expected_members()
+        .filter(move |(ordinal, _)| Some(*ordinal) != primary);
+    wanted.filter_map(|(ordinal, member)| {
+        Some((snapshot.pod_name(ordinal), member.server.known().ok()?))
+    })
+}
+
+fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
+    snapshot.members.get(&ordinal)?.server.known().ok()
+}
+
+/// A message for each server that did not respond, with the reason.
+fn describe_unresponsive_servers(snapshot: &Snapshot) -> Vec<String> {
+    let wanted = snapshot.objects.stateful_set.desired_ordinals();
+    wanted
+        .filter(|ordinal| responding_server(snapshot, *ordinal).is_none())
+        .map(|ordinal| describe_unresponsive_server(snapshot, ordinal))
+        .collect()
+}
+
+fn describe_unresponsive_server(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+    let why = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.server.known().err());
+    format!(
+        "{} does not respond: {}",
+        snapshot.pod_name(ordinal),
+        why.map_or_else(|| "there is no pod".to_owned(), ToString::to_string)
+    )
+}
+
+#[cfg(test)]
+mod tests;

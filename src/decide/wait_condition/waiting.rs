@@ -1,0 +1,149 @@
+//! Repeated checks: two that agree end a wait.
+
+use super::{
+    ConditionState, WaitCondition, evaluate_condition, is_delayed, responding_replicas,
+    responding_server,
+};
+use crate::decide::exit::missing_facts;
+use crate::decide::operation::checks::expected_topology::describe_unapplied_replica;
+use crate::decide::stability::compare_checks;
+use crate::model::fact::Why;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+/// The state of a wait across repeated checks, until all conditions are met and confirmed.
+#[derive(Clone, Debug)]
+pub struct ConditionWaiter {
+    conditions: Vec<WaitCondition>,
+    /// The first check that met all conditions, if nothing has changed since.
+    first_match: Option<Box<Snapshot>>,
+}
+
+/// The result of one more check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WaitProgress {
+    /// Two checks met all conditions.
+    Done,
+    /// This check met all conditions. A second one, some seconds later, has to confirm that.
+    Confirming,
+    /// Not all conditions are met yet. Each entry names one thing that is missing.
+    NotYet(Vec<String>),
+    /// Waiting cannot help, for this reason.
+    Impossible(String),
+    /// The conditions cannot be evaluated without this permission.
+    Forbidden(String),
+}
+
+impl ConditionWaiter {
+    #[must_use]
+    pub const fn new(conditions: Vec<WaitCondition>) -> Self {
+        Self {
+            conditions,
+            first_match: None,
+        }
+    }
+
+    /// Evaluates one more check. Two checks have to agree (safety G1): nothing changed between
+    /// them, and in the second one every replica has what the primary had in the first. A lag of 0
+    /// alone does not prove that.
+    pub fn evaluate(&mut self, snapshot: &Snapshot) -> WaitProgress {
+        let mut missing = Vec::new();
+        for condition in &self.conditions {
+            match evaluate_condition(condition, snapshot) {
+                ConditionState::Met => {}
+                ConditionState::NotYet(more) => missing.extend(more),
+                ConditionState::Impossible(why) => return WaitProgress::Impossible(why),
+            }
+        }
+
+        if !missing.is_empty() {
+            self.first_match = None;
+            let forbidden = missing_facts(snapshot)
+                .required
+                .into_iter()
+                .find_map(|gap| match gap.why {
+                    Why::Forbidden(permission) => Some(permission),
+                    _ => None,
+                });
+            return forbidden.map_or(WaitProgress::NotYet(missing), WaitProgress::Forbidden);
+        }
+
+        let Some(first) = &self.first_match else {
+            self.first_match = Some(Box::new(snapshot.clone()));
+            return WaitProgress::Confirming;
+        };
+
+        let comparison = compare_checks(first, snapshot);
+        let has_changed = !comparison.changes.is_empty();
+        if has_changed {
+            self.first_match = Some(Box::new(snapshot.clone()));
+            return WaitProgress::NotYet(comparison.changes);
+        }
+        if comparison.short_interval.is_some() {
+            return WaitProgress::Confirming;
+        }
+
+        let mut missing = comparison.unread_facts;
+        if self.conditions.contains(&WaitCondition::Synced) {
+            missing.extend(describe_lagging_replicas(first, snapshot));
+        }
+        if missing.is_empty() {
+            return WaitProgress::Done;
+        }
+
+        self.first_match = Some(Box::new(snapshot.clone()));
+        WaitProgress::NotYet(missing)
+    }
+}
+
+/// Replicas that have not applied what the primary had at the first check.
+fn describe_lagging_replicas(first: &Snapshot, second: &Snapshot) -> Vec<String> {
+    let primary = match Topology::from_snapshot(second) {
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => primary,
+        Topology::Replication {
+            primary: Primary::Outside { .. },
+        } => {
+            return describe_unapplied_replica(first, second)
+                .into_iter()
+                .collect();
+        }
+        _ => return Vec::new(),
+    };
+
+    let Some(before) = responding_server(first, primary) else {
+        return Vec::new();
+    };
+    let target_position = &before.gtid.binlog_pos;
+
+    // A replica by file and position may have no GTID position.
+    let uses_gtid = |server: &Server| server.channels.iter().all(|channel| channel.uses_gtid);
+    let lags = |server: &Server| {
+        server
+            .channels
+            .iter()
+            .any(|channel| channel.lag_seconds != Some(0))
+    };
+
+    let lagging = responding_replicas(second, Some(primary)).filter(|(_, server)| {
+        !is_delayed(server)
+            && if uses_gtid(server) {
+                !server.gtid.slave_pos.covers(target_position)
+            } else {
+                lags(server)
+            }
+    });
+    lagging
+        .map(|(name, server)| {
+            format!(
+                "{name} is at {} and has not applied {target_position} yet",
+                server.gtid.slave_pos
+            )
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,54 @@
+//! The part of the journal that `status` reads: an unfinished operation, a stop, the last backup.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::backup::LastBackup;
+
+/// The label of every journal.
+pub const JOURNAL_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-mariadb");
+
+/// The part of a cluster's journal that `status` reads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct JournalSummary {
+    #[serde(rename = "unfinished")]
+    pub unfinished_operation: Option<UnfinishedOperation>,
+    /// Set if the cluster was stopped with `stop`.
+    pub stopped: Option<StopRecord>,
+    /// The last backup that this program made, even if it was of an older StatefulSet with the same
+    /// name.
+    #[serde(rename = "backup")]
+    pub last_backup: Option<LastBackup>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UnfinishedOperation {
+    /// The operation's name in the journal, such as `stop` or `recover`.
+    pub goal: String,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    /// The last heartbeat of the client that runs the operation, by that client's clock.
+    #[serde(rename = "renewed")]
+    pub renewed_at: Timestamp,
+    /// The client that runs the operation, if any.
+    pub holder: Option<ClientIdentity>,
+}
+
+/// Identifies a client of this program, as `user@host`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientIdentity {
+    #[serde(rename = "who")]
+    pub user_at_host: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StopRecord {
+    #[serde(rename = "at")]
+    pub stopped_at: Timestamp,
+    #[serde(rename = "by")]
+    pub stopped_by: String,
+}

@@ -1,0 +1,26 @@
+use super::*;
+
+#[test]
+fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
+    assert_eq!(Ordinal::from_pod_name("db", "db-10"), Some(Ordinal(10)));
+    for other in [
+        "db-01",
+        "db-+1",
+        "db-",
+        "db",
+        "db-1-bootstrap",
+        "other-1",
+        "dbx-1",
+    ] {
+        assert_eq!(Ordinal::from_pod_name("db", other), None, "{other}");
+    }
+    assert_eq!(Ordinal(3).pod_name("a-b"), "a-b-3");
+    assert_eq!(
+        (
+            stateful_set_of_pod("a-b-3"),
+            stateful_set_of_pod("a-b"),
+            stateful_set_of_pod("3")
+        ),
+        (Some("a-b"), None, None)
+    );
+}

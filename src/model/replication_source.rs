@@ -1,0 +1,304 @@
+//! The source server of a replication channel.
+//!
+//! The two servers prove the source: the replica reports the server id that it is connected to, and
+//! that server lists the replica. A host name, an address or a Service only shows where a new
+//! connection would lead, so it counts only if the servers do not show the source.
+
+use core::net::{IpAddr, Ipv4Addr};
+use std::collections::BTreeSet;
+
+use super::kubernetes::{POD_NAME_LABEL, Service};
+use super::names::Ordinal;
+use super::replica::{IoThreadState, ReplicationChannel};
+use super::server::Server;
+use super::snapshot::Snapshot;
+
+/// The server that a replication channel replicates from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReplicationSource {
+    Pod(Ordinal),
+    Outside {
+        host: String,
+        port: u16,
+    },
+    /// It is unknown whether the source is a server of this StatefulSet: it does not respond, or is
+    /// behind a Service.
+    Unclear,
+}
+
+/// Determines the server that one channel of `replica` replicates from.
+#[must_use]
+pub fn resolve_channel_source(
+    snapshot: &Snapshot,
+    replica: Ordinal,
+    channel: &ReplicationChannel,
+) -> ReplicationSource {
+    let host = HostResolution::resolve(snapshot, &channel.source_host, MAX_SERVICE_ALIAS_DEPTH);
+    let source_id = channel.source_server_id;
+    let same_id: Vec<Ordinal> = other_servers(snapshot, replica)
+        .filter(|(_, server)| source_id != 0 && server.server_id == source_id)
+        .map(|(ordinal, _)| ordinal)
+        .collect();
+
+    // Several servers may have one id: then the name decides.
+    let best_match = |candidates: &[Ordinal]| {
+        candidates
+            .iter()
+            .copied()
+            .find(|ordinal| host.may_lead_to(*ordinal))
+            .or(candidates.first().copied())
+    };
+
+    let listing_the_replica: Vec<Ordinal> = same_id
+        .iter()
+        .copied()
+        .filter(|ordinal| is_registered_replica(snapshot, *ordinal, replica))
+        .collect();
+    let proven =
+        best_match(&listing_the_replica).filter(|_| channel.io_thread == IoThreadState::Yes);
+
+    let all_respond = snapshot
+        .members
+        .values()
+        .all(|member| member.server.known().is_ok());
+    let source_pod = proven.or_else(|| match &host {
+        HostResolution::Pod(ordinal) => Some(*ordinal),
+        HostResolution::Pods { .. } | HostResolution::Unknown => best_match(&same_id),
+        HostResolution::Outside => None,
+    });
+
+    match (source_pod, host) {
+        (Some(ordinal), _) => ReplicationSource::Pod(ordinal),
+        // The replica is not connected, or its source does not respond. The name leads to this pod
+        // only.
+        (
+            None,
+            HostResolution::Pods {
+                pods,
+                has_other_endpoints: false,
+            },
+        ) if pods.len() == 1 => pods
+            .first()
+            .copied()
+            .map_or(ReplicationSource::Unclear, ReplicationSource::Pod),
+        (None, HostResolution::Pods { .. }) => ReplicationSource::Unclear,
+        (None, HostResolution::Unknown) if !all_respond => ReplicationSource::Unclear,
+        (None, _) => ReplicationSource::Outside {
+            host: channel.source_host.clone(),
+            port: channel.source_port,
+        },
+    }
+}
+
+/// The channel by which a replica gets the transactions of this cluster: its only one, or the only
+/// one whose source is a pod of the StatefulSet.
+#[must_use]
+pub fn upstream_channel(snapshot: &Snapshot, replica: Ordinal) -> Option<&ReplicationChannel> {
+    let channels = &responding_server(snapshot, replica)?.channels;
+    let mut own_channels = channels.iter().filter(|channel| {
+        channels.len() == 1
+            || matches!(
+                resolve_channel_source(snapshot, replica, channel),
+                ReplicationSource::Pod(_)
+            )
+    });
+    own_channels
+        .next()
+        .filter(|_| own_channels.next().is_none())
+}
+
+/// A lower bound on the number of this server's replicas outside the StatefulSet. An unidentified
+/// replica may be a member that does not respond.
+#[must_use]
+pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
+    let Some(source) = responding_server(snapshot, ordinal) else {
+        return 0;
+    };
+    if source.replica_hosts.is_empty() {
+        // The account has no permission to list them.
+        return (source.replicas_connected as usize).saturating_sub(snapshot.members.len() - 1);
+    }
+
+    let is_member_id =
+        |id: u32| other_servers(snapshot, ordinal).any(|(_, server)| server.server_id == id);
+    let listed_members: Vec<Ordinal> = source
+        .replica_hosts
+        .iter()
+        .filter_map(|host| snapshot.ordinal_for_host(&host.host))
+        .collect();
+    let unidentified = source.replica_hosts.iter().filter(|host| {
+        !is_member_id(host.server_id) && snapshot.ordinal_for_host(&host.host).is_none()
+    });
+    let unresponsive = snapshot
+        .members
+        .keys()
+        .filter(|other| **other != ordinal && responding_server(snapshot, **other).is_none());
+
+    unidentified.count().saturating_sub(
+        unresponsive
+            .filter(|other| !listed_members.contains(other))
+            .count(),
+    )
+}
+
+fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
+    snapshot.members.get(&ordinal)?.server.known().ok()
+}
+
+/// Every responding server except `replica`, because no server replicates from itself.
+fn other_servers(
+    snapshot: &Snapshot,
+    replica: Ordinal,
+) -> impl Iterator<Item = (Ordinal, &Server)> {
+    let others = snapshot
+        .members
+        .keys()
+        .filter(move |ordinal| **ordinal != replica);
+    others.filter_map(|ordinal| Some((*ordinal, responding_server(snapshot, *ordinal)?)))
+}
+
+/// Whether `replica` is registered on the server of `ordinal`.
+fn is_registered_replica(snapshot: &Snapshot, ordinal: Ordinal, replica: Ordinal) -> bool {
+    let id = responding_server(snapshot, replica).map(|server| server.server_id);
+    responding_server(snapshot, ordinal).is_some_and(|server| {
+        server
+            .replica_hosts
+            .iter()
+            .any(|host| Some(host.server_id) == id)
+    })
+}
+
+/// How many ExternalName Services are followed in a row; one Service may be an alias for the next.
+const MAX_SERVICE_ALIAS_DEPTH: u8 = 4;
+
+/// Where a host name or an address leads now, according to the Kubernetes objects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum HostResolution {
+    Pod(Ordinal),
+    /// A Service that leads to these pods of the StatefulSet. `has_other_endpoints`: it also leads
+    /// to something else.
+    Pods {
+        pods: BTreeSet<Ordinal>,
+        has_other_endpoints: bool,
+    },
+    /// An address that no object has now, perhaps that of a deleted pod; or a possible Service
+    /// name, if Services may not be read.
+    Unknown,
+    Outside,
+}
+
+impl HostResolution {
+    fn resolve(snapshot: &Snapshot, host: &str, aliases_left: u8) -> Self {
+        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        let services = snapshot.objects.services.known();
+
+        if let Some(service) = service_for_host(snapshot, &host) {
+            return Self::resolve_service(snapshot, service, aliases_left);
+        }
+        if let Some(ordinal) = snapshot.ordinal_for_host(&host) {
+            return Self::Pod(ordinal);
+        }
+
+        let may_be_service = services.is_err() && service_name_in_host(snapshot, &host).is_some();
+        if host.parse::<IpAddr>().is_ok() || may_be_service {
+            Self::Unknown
+        } else {
+            Self::Outside
+        }
+    }
+
+    fn resolve_service(snapshot: &Snapshot, service: &Service, aliases_left: u8) -> Self {
+        if let Some(name) = &service.external_name {
+            return if aliases_left == 0 {
+                Self::Unknown
+            } else {
+                Self::resolve(snapshot, name, aliases_left - 1)
+            };
+        }
+
+        let member_ordinal = |pod: &String| {
+            Ordinal::from_pod_name(&snapshot.target.name, pod)
+                .filter(|ordinal| snapshot.members.contains_key(ordinal))
+        };
+        if let Some(pod) = service.selector.get(POD_NAME_LABEL) {
+            return member_ordinal(pod).map_or(Self::Outside, |ordinal| Self::Pods {
+                pods: BTreeSet::from([ordinal]),
+                has_other_endpoints: false,
+            });
+        }
+
+        let Ok(slices) = snapshot.objects.endpoint_slices.known() else {
+            return Self::Unknown;
+        };
+        let slices: Vec<_> = slices
+            .iter()
+            .filter(|slice| slice.service == service.name)
+            .collect();
+        let endpoints: Vec<Option<Ordinal>> = slices
+            .iter()
+            .flat_map(|slice| slice.endpoints.keys())
+            .map(member_ordinal)
+            .collect();
+
+        let has_other_endpoints = endpoints.contains(&None)
+            || slices
+                .iter()
+                .any(|slice| !slice.manual_addresses.is_empty());
+        let pods: BTreeSet<Ordinal> = endpoints.into_iter().flatten().collect();
+        if pods.is_empty() && has_other_endpoints {
+            Self::Outside
+        } else {
+            Self::Pods {
+                pods,
+                has_other_endpoints,
+            }
+        }
+    }
+
+    fn may_lead_to(&self, ordinal: Ordinal) -> bool {
+        match self {
+            Self::Pod(pod) => *pod == ordinal,
+            Self::Pods { pods, .. } => pods.contains(&ordinal),
+            Self::Unknown | Self::Outside => false,
+        }
+    }
+}
+
+/// The Service that a host name or an address stands for.
+#[must_use]
+pub fn service_for_host<'a>(snapshot: &'a Snapshot, host: &str) -> Option<&'a Service> {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    let services = snapshot.objects.services.known().ok()?;
+    services
+        .iter()
+        .find(|service| service_matches_host(snapshot, service, &host))
+}
+
+fn service_matches_host(snapshot: &Snapshot, service: &Service, host: &str) -> bool {
+    service_name_in_host(snapshot, host) == Some(&service.name)
+        || service.addresses.iter().any(|address| address == host)
+}
+
+/// The Service of this namespace that a name stands for: `NAME`, `NAME.NAMESPACE`,
+/// `NAME.NAMESPACE.svc` and longer.
+fn service_name_in_host<'a>(snapshot: &Snapshot, host: &'a str) -> Option<&'a str> {
+    let mut labels = host.split('.');
+    let name = labels.next()?;
+    let is_in_namespace = labels
+        .next()
+        .is_none_or(|namespace| namespace == snapshot.target.namespace);
+    (is_in_namespace && labels.next().is_none_or(|kind| kind == "svc")).then_some(name)
+}
+
+/// The IP address that is encoded in a cluster DNS name such as `10-0-0-7.NAMESPACE.pod.…`.
+pub(super) fn ip_in_dns_name(host: &str) -> Option<IpAddr> {
+    let label = host.split('.').next()?;
+    label
+        .replace('-', ".")
+        .parse::<Ipv4Addr>()
+        .ok()
+        .map(IpAddr::V4)
+}
+
+#[cfg(test)]
+mod tests;

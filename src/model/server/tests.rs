@@ -1,0 +1,109 @@
+use super::*;
+use crate::model::testing::{healthy_replication, server_report_mut};
+
+fn gtids(binlog_state: &str, slave_pos: &str, binlog_pos: &str) -> GtidVariables {
+    let position = |text: &str| text.parse::<GtidList>().unwrap();
+    GtidVariables {
+        domain: 0,
+        is_strict_mode: true,
+        binlog_pos: position(binlog_pos),
+        slave_pos: position(slave_pos),
+        current_pos: position(binlog_pos),
+        binlog_state: binlog_state.parse().unwrap(),
+    }
+}
+
+#[test]
+fn only_an_address_of_the_pod_itself_keeps_clients_away() {
+    let closed = |address: &str| {
+        ClientAccessSettings {
+            bind_address: Some(address.to_owned()),
+            ..ClientAccessSettings::default()
+        }
+        .setting_blocking_connections()
+        .is_some()
+    };
+
+    for (address, expected) in [
+        ("127.0.0.1", true),
+        ("localhost", true),
+        ("::1,127.0.0.1", true),
+        ("127.0.0.1, 10.0.0.7", false),
+        ("*", false),
+        ("::", false),
+        ("0.0.0.0", false),
+        ("", false),
+    ] {
+        assert_eq!(closed(address), expected, "{address}");
+    }
+}
+
+/// Server 10 was the primary up to 1716, and server 11 up to 9000. The source is the primary
+/// now.
+#[test]
+fn transactions_from_before_the_log_of_a_rebuilt_primary_are_not_errant() {
+    let mut replica = server_report_mut(&mut healthy_replication(), 0).clone();
+    let mut source = replica.clone();
+    source.gtid = gtids("0-11-9000,0-12-9050", "0-11-9000", "0-12-9050");
+    replica.gtid = gtids("0-10-1716,0-11-9000,0-12-9050", "0-12-9050", "0-12-9050");
+    assert!(replica.needs_log_start(&source));
+
+    for (id, strict, start, is_errant) in [
+        (10, false, Some("0-11-5000"), false),
+        (10, true, Some("0-11-1000"), true),
+        (10, false, None, true),
+        (10, true, None, false),
+        (11, false, None, false),
+    ] {
+        (replica.server_id, replica.gtid.is_strict_mode) = (id, strict);
+        source.binlog.start =
+            start.map(|gtid| Fact::Known(BinlogStart::after_gtids([gtid.parse().unwrap()])));
+        assert_eq!(
+            !replica.errant_against(&source).is_empty(),
+            is_errant,
+            "{id} {strict} {start:?}"
+        );
+    }
+
+    (replica.server_id, source.binlog.start) = (
+        10,
+        BinlogStart::from_event("Gtid_list", "[0-11-5000]").map(Fact::Known),
+    );
+    assert_eq!(
+        replica.errant_against(&source).len(),
+        1,
+        "logs that expire hide nothing"
+    );
+
+    replica.gtid = gtids("0-10-1716", "", "0-10-1716");
+    assert_eq!(
+        replica.errant_against(&source).len(),
+        1,
+        "an old primary that has not replicated since"
+    );
+}
+
+#[test]
+fn errant_transactions_are_found_by_what_the_source_can_show() {
+    let old_primary = gtids("0-12-3513", "", "0-12-3513");
+    for (source, expected) in [
+        // Promoted replica with its whole log.
+        (
+            gtids("0-12-3511,0-11-3514", "0-12-3511", "0-11-3514"),
+            "0-12-3512..3513",
+        ),
+        // Rebuilt: an empty binary log.
+        (gtids("", "0-12-3511", ""), "0-12-3512..3513"),
+        (gtids("", "0-12-3600", ""), ""),
+        // Rebuilt and promoted: what server 12 wrote is not in its log, its position is beyond
+        // it.
+        (gtids("0-11-3600", "0-12-3599", "0-11-3600"), ""),
+    ] {
+        let errant: Vec<String> = old_primary
+            .errant_against(&source)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        assert_eq!(errant.join(","), expected, "{source:?}");
+    }
+}

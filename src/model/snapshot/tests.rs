@@ -1,0 +1,42 @@
+use super::*;
+use crate::model::testing::{
+    healthy_galera, healthy_replication, recorded_galera, zero_uuid_galera,
+};
+
+#[test]
+fn a_host_is_a_pod_by_its_name_here_or_its_ip() {
+    let snapshot = healthy_galera();
+    for host in [
+        "db-1",
+        "db-1.db",
+        "db-1.db.shop",
+        "db-1.db.shop.svc.cluster.local",
+        "127.0.0.12",
+    ] {
+        assert_eq!(snapshot.ordinal_for_host(host), Some(Ordinal(1)), "{host}");
+    }
+    for host in [
+        "",
+        "db",
+        "db-7",
+        "db-1.db.other.svc",
+        "db-1.example.org",
+        "10.0.0.1",
+        "db-01",
+    ] {
+        assert_eq!(snapshot.ordinal_for_host(host), None, "{host}");
+    }
+}
+
+#[test]
+fn a_snapshot_round_trips_through_json() {
+    for snapshot in [
+        healthy_galera(),
+        healthy_replication(),
+        zero_uuid_galera(),
+        recorded_galera(["killed-1s-n1", "-", "-"]),
+    ] {
+        let text = serde_json::to_string(&snapshot).unwrap();
+        assert_eq!(serde_json::from_str::<Snapshot>(&text).unwrap(), snapshot);
+    }
+}

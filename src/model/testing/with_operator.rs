@@ -1,0 +1,69 @@
+//! Clusters of mariadb-operator.
+
+use super::{healthy_operator_view, healthy_replication, noon};
+use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::ControllerRef;
+use crate::model::manager::{Manager, Operator};
+use crate::model::operator::{Condition, OperatorView};
+use crate::model::snapshot::Snapshot;
+
+pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Condition {
+    let (name, reason, message) = (name.to_owned(), reason.to_owned(), reason.to_owned());
+    Condition {
+        name,
+        status: Some(is_true),
+        reason,
+        message,
+        since: Some(noon()),
+    }
+}
+
+/// A replication cluster of three servers, managed by an operator that can copy the data for new
+/// replicas.
+pub(crate) fn operator_managed_replication() -> Snapshot {
+    let mut snapshot = healthy_replication();
+    let mut view = healthy_operator_view();
+    view.spec.replica_bootstrap_backup = Some("db-model".to_owned());
+    view.status.conditions.push(operator_condition(
+        "ReplicationConfigured",
+        true,
+        "ReplicationConfigured",
+    ));
+
+    let group = view.group;
+    let name = view.name.clone();
+    snapshot.objects.stateful_set.owner = Some(ControllerRef {
+        api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
+        kind: "MariaDB".to_owned(),
+        name: name.clone(),
+        uid: view.uid.clone(),
+    });
+
+    let backups = Fact::Known(Vec::new());
+    let deployments = Fact::Unknown(Why::NotAsked);
+    let operator = Operator {
+        group,
+        name,
+        owns_stateful_set: true,
+        view: Fact::Known(view),
+        backups,
+        deployments,
+    };
+    snapshot.objects.manager = Manager::Operator(Box::new(operator));
+
+    snapshot
+}
+
+pub(crate) fn managing_operator_mut(snapshot: &mut Snapshot) -> &mut Operator {
+    match &mut snapshot.objects.manager {
+        Manager::Operator(operator) => operator,
+        Manager::StatefulSet => panic!("no operator manages this set"),
+    }
+}
+
+pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut OperatorView {
+    match &mut managing_operator_mut(snapshot).view {
+        Fact::Known(view) => view,
+        Fact::Unknown(why) => panic!("the view is unknown: {why}"),
+    }
+}

@@ -1,0 +1,85 @@
+//! Observes the nodes of volumes that no pod mounts now: whether they still exist, and whether the
+//! volumes are on their disks.
+
+use std::collections::BTreeSet;
+
+use crate::api::Api;
+use crate::api::disruption::get_local_volumes;
+use crate::model::fact::Fact;
+use crate::model::snapshot::Snapshot;
+
+use super::extras;
+use super::members::member_node_names;
+use super::options::ObserveOptions;
+
+/// Adds the nodes of the cluster's PVCs to the snapshot, and whether their volumes are local. No
+/// request is sent if nothing is missing.
+pub async fn add_claim_nodes(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+    add_missing_nodes(api, snapshot, depth).await;
+    mark_local_claims(api, snapshot).await;
+}
+
+/// Like [`add_claim_nodes`], but only if a pod cannot be scheduled: its volume may be on a node
+/// that is gone.
+pub async fn add_claim_nodes_if_unschedulable(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    depth: ObserveOptions,
+) {
+    let mut pods = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref());
+    if pods.any(|pod| pod.unscheduled_reason.is_some()) {
+        add_claim_nodes(api, snapshot, depth).await;
+    }
+}
+
+/// Adds to each PVC of a node that is down whether its volume is on the disk of that node.
+async fn mark_local_claims(api: &Api, snapshot: &mut Snapshot) {
+    let affected = snapshot
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| snapshot.is_node_down(claim));
+    let volumes: BTreeSet<String> = affected
+        .filter_map(|claim| claim.volume_name.clone())
+        .collect();
+
+    let local = get_local_volumes(api, volumes.iter().map(String::as_str)).await;
+    let (Fact::Known(local), Fact::Known(claims)) = (local, &mut snapshot.objects.claims) else {
+        return;
+    };
+
+    for claim in claims {
+        let volume = claim
+            .volume_name
+            .as_ref()
+            .filter(|volume| volumes.contains(*volume));
+        claim.is_local = volume.map(|volume| local.iter().any(|known| known.name == *volume));
+    }
+}
+
+async fn add_missing_nodes(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+    let pod_nodes: BTreeSet<String> = member_node_names(snapshot).into_iter().collect();
+    let claims = snapshot.objects.claims.known().into_iter().flatten();
+    let names: BTreeSet<String> = claims
+        .filter_map(|claim| claim.selected_node.clone())
+        .filter(|node| !pod_nodes.contains(node))
+        .collect();
+    if names.is_empty() {
+        return;
+    }
+
+    match extras::read_nodes(api, names.into_iter().collect(), depth.pod_timeout).await {
+        Fact::Known(found) => {
+            if let Fact::Known(nodes) = &mut snapshot.objects.nodes {
+                nodes.extend(found);
+            }
+        }
+        // A node that is missing in the list would count as gone.
+        Fact::Unknown(why) => snapshot.objects.nodes = Fact::Unknown(why),
+    }
+}

@@ -1,0 +1,89 @@
+//! Why containers fail while their cluster is watched: the log is read once after each failed run.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::task::JoinHandle;
+
+use crate::api::watch::Watcher;
+use crate::model::names::Target;
+use crate::model::snapshot::Snapshot;
+use crate::model::start_failure::FailingContainer;
+use crate::observe::{ObserveOptions, logs};
+
+/// Caches, for each watched cluster, why its containers failed according to their logs.
+#[derive(Default)]
+pub struct FailureReasonCache(BTreeMap<Target, LogReadTask>);
+
+struct LogReadTask {
+    /// The runs whose logs are being read.
+    runs: Vec<logs::FailedRun>,
+    failed_starts: Arc<Mutex<Vec<FailingContainer>>>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for LogReadTask {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl FailureReasonCache {
+    /// Adds to a snapshot what is known about its failed runs. The log of a new run is read in the
+    /// background; until then the old reasons stay.
+    pub fn add_to_snapshot(
+        &mut self,
+        watcher: &Watcher,
+        snapshot: &mut Snapshot,
+        depth: ObserveOptions,
+    ) {
+        let runs = logs::last_failed_runs(snapshot);
+        if runs.is_empty() {
+            self.0.remove(&snapshot.target);
+            return;
+        }
+
+        let previous = self.0.get(&snapshot.target);
+        let failed_starts = previous
+            .map(|reading| Arc::clone(&reading.failed_starts))
+            .unwrap_or_default();
+        if previous.is_none_or(|reading| reading.runs != runs) {
+            let task = tokio::spawn(read_failure_reasons(
+                watcher.clone(),
+                snapshot.clone(),
+                depth,
+                Arc::clone(&failed_starts),
+            ));
+            self.0.insert(
+                snapshot.target.clone(),
+                LogReadTask {
+                    runs: runs.clone(),
+                    failed_starts: Arc::clone(&failed_starts),
+                    task,
+                },
+            );
+        }
+
+        let failed_starts = failed_starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_still_failing =
+            |start: &&FailingContainer| runs.iter().any(|run| run.pod == start.pod);
+        snapshot.failed_starts = failed_starts
+            .iter()
+            .filter(is_still_failing)
+            .cloned()
+            .collect();
+    }
+}
+
+async fn read_failure_reasons(
+    watcher: Watcher,
+    mut snapshot: Snapshot,
+    depth: ObserveOptions,
+    failed_starts: Arc<Mutex<Vec<FailingContainer>>>,
+) {
+    let limit = depth.pod_timeout;
+    let failed_runs = logs::read_failed_run_logs(&watcher.api, &snapshot, limit, None).await;
+    logs::add_failure_reasons(&watcher.api, &mut snapshot, failed_runs, limit, None).await;
+    *failed_starts.lock().unwrap_or_else(PoisonError::into_inner) = snapshot.failed_starts;
+    watcher.changed.notify_one();
+}

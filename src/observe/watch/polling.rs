@@ -1,0 +1,206 @@
+//! Checks one pod repeatedly: through one open exec if there are few pods, by an exec for each
+//! check if there are many.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::api::backoff::Backoff;
+use crate::api::script::SCRIPT_LOADER_ARGV;
+use crate::api::session::ExecSession;
+use crate::api::watch::Watcher;
+use crate::api::{Api, Password, PodRef};
+use crate::model::fact::Why;
+use crate::model::kubernetes::PodLayout;
+use crate::observe::members::sample_pod;
+use crate::observe::options::ObserveOptions;
+use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
+
+/// How a pod is polled, and how often.
+#[derive(Clone)]
+pub enum PollingMode {
+    /// An exec that stays open, with this time from one sample to the next.
+    Session(Duration),
+    /// An exec for each check, when a permit is free, with this time from one check to the next.
+    ExecPerCheck {
+        interval: Duration,
+        permits: Arc<Semaphore>,
+    },
+}
+
+/// A handle to the task that checks one pod repeatedly. Dropping it ends the exec.
+pub struct PollerHandle {
+    latest_sample: Arc<Mutex<Option<PodSample>>>,
+    started_at: Instant,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl Drop for PollerHandle {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl PollerHandle {
+    #[must_use]
+    pub fn start(
+        watcher: &Watcher,
+        pod: PodRef,
+        layout: &PodLayout,
+        depth: ObserveOptions,
+        polling_mode: PollingMode,
+    ) -> Self {
+        let latest_sample = Arc::new(Mutex::new(None));
+        let probe_mode = if matches!(polling_mode, PollingMode::Session(_)) {
+            ProbeMode::Session
+        } else {
+            ProbeMode::Once
+        };
+        let poller = PodPoller {
+            watcher: watcher.clone(),
+            script: probe::probe_script_with_password(
+                layout,
+                probe_mode,
+                watcher.api.password().map(Password::reveal),
+            )
+            .into_bytes(),
+            pod,
+            depth,
+            latest_sample: Arc::clone(&latest_sample),
+        };
+
+        let task = tokio::spawn(async move {
+            match polling_mode {
+                PollingMode::Session(interval) => poller.poll_with_sessions(interval).await,
+                PollingMode::ExecPerCheck { interval, permits } => {
+                    poller.poll_with_execs(interval, &permits).await;
+                }
+            }
+        });
+
+        Self {
+            latest_sample,
+            started_at: Instant::now(),
+            task,
+        }
+    }
+
+    /// The newest sample; `None` if there is none yet and `limit` has not passed. A pod that has
+    /// never responded within `limit` is unknown: otherwise its cluster would look as if it did not
+    /// exist.
+    #[must_use]
+    pub fn latest_sample(&self, limit: Duration) -> Option<PodSample> {
+        let latest_sample = self
+            .latest_sample
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        latest_sample.or_else(|| {
+            (self.started_at.elapsed() >= limit).then(|| PodSample::unknown(&Why::TimedOut(limit)))
+        })
+    }
+}
+
+struct PodPoller {
+    watcher: Watcher,
+    pod: PodRef,
+    script: Vec<u8>,
+    depth: ObserveOptions,
+    latest_sample: Arc<Mutex<Option<PodSample>>>,
+}
+
+impl PodPoller {
+    /// Opens one exec after another. If that fails, the pod is unknown for the reason of the last
+    /// attempt.
+    async fn poll_with_sessions(&self, interval: Duration) {
+        let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
+        let mut failures = 0;
+        loop {
+            let mut samples = 0_u64;
+            let why = self.run_session(interval, &mut samples).await;
+            if samples > 0 {
+                backoff.reset();
+                failures = 0;
+            }
+
+            // While the API server cannot be reached, the last sample stays: the pod is not the
+            // cause.
+            if self.watcher.reachability.wait_until_reachable().await {
+                continue;
+            }
+            failures += 1;
+            // The exec may only have ended with its container or its connection, which the next
+            // attempt shows.
+            if failures == 1 && samples > 0 && !matches!(why, Why::TimedOut(_)) {
+                continue;
+            }
+            self.publish_sample(PodSample::unknown(&why));
+            sleep(backoff.next_delay()).await;
+        }
+    }
+
+    /// Takes samples through one exec until it ends, and returns why it ended.
+    async fn run_session(&self, interval: Duration, samples: &mut u64) -> Why {
+        let limit = self.depth.pod_timeout;
+        let api: &Api = &self.watcher.api;
+        let mut session = match ExecSession::open(
+            api,
+            &self.pod,
+            &SCRIPT_LOADER_ARGV,
+            &self.script,
+            SAMPLE_END_LINE,
+            limit,
+        )
+        .await
+        {
+            Ok(session) => session,
+            Err(why) => return why,
+        };
+
+        loop {
+            let started_at = Instant::now();
+            let requested_at = self.depth.clock.now();
+            match session.request_sample(limit).await {
+                Ok(mut sample) => {
+                    sample.extend_from_slice(SAMPLE_END_LINE.as_bytes());
+                    self.publish_sample(probe::parse_sample(&sample, requested_at));
+                    // Error messages of the shell would accumulate.
+                    session.take_stderr();
+                    *samples += 1;
+                }
+                Err(why) => return why,
+            }
+            sleep_until(started_at + interval).await;
+        }
+    }
+
+    async fn poll_with_execs(&self, interval: Duration, permits: &Semaphore) {
+        loop {
+            let started_at = Instant::now();
+            {
+                // The semaphore is never closed.
+                let _permit = permits.acquire().await.ok();
+                let sample =
+                    sample_pod(&self.watcher.api, &self.pod, &self.script, self.depth).await;
+                let has_failed = matches!(
+                    sample.server.known(),
+                    Err(Why::TimedOut(_) | Why::Unreachable(_) | Why::Failed(_))
+                );
+                if !(has_failed && self.watcher.reachability.wait_until_reachable().await) {
+                    self.publish_sample(sample);
+                }
+            }
+            sleep_until(started_at + interval).await;
+        }
+    }
+
+    fn publish_sample(&self, sample: PodSample) {
+        *self
+            .latest_sample
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(sample);
+        self.watcher.changed.notify_one();
+    }
+}

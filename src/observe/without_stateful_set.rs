@@ -1,0 +1,95 @@
+//! Observes `MariaDB` objects that have no StatefulSet.
+
+use futures::future::join_all;
+
+use super::jobs;
+use super::options::{ObserveOptions, fact_within};
+use crate::api::objects::{NamespaceScope, get_operator_view};
+use crate::api::{Api, deployments};
+use crate::failure::{Failure, FailureKind};
+use crate::model::fact::Fact;
+use crate::model::names::Target;
+use crate::model::operator::{OperatorApiGroup, OperatorView};
+use crate::model::uncreated_cluster::UncreatedCluster;
+
+/// Looks for a `MariaDB` object when there is no StatefulSet of this name. `current_view` is the
+/// result for the current API group. Fails with `not_found` if there is no such object either.
+pub async fn find_mariadb_object(
+    api: &Api,
+    target: &Target,
+    current_view: Fact<Option<OperatorView>>,
+    not_found: Failure,
+    depth: ObserveOptions,
+) -> Result<UncreatedCluster, Failure> {
+    let why = match current_view {
+        Fact::Known(Some(view)) => return Ok(with_failing_jobs(api, view, depth).await),
+        Fact::Known(None) => None,
+        Fact::Unknown(why) => Some(why),
+    };
+
+    // No owner reference names the API group, so all of them are requested.
+    let older = OperatorApiGroup::ALL
+        .into_iter()
+        .filter(|group| *group != OperatorApiGroup::MariaDb);
+    let older = older.map(|group| {
+        fact_within(
+            depth.pod_timeout,
+            get_operator_view(api, group, &target.namespace, &target.name),
+        )
+    });
+    let mut found = join_all(older)
+        .await
+        .into_iter()
+        .filter_map(|found| found.known().ok()?.clone());
+
+    match (found.next(), why) {
+        (Some(view), _) => Ok(with_failing_jobs(api, view, depth).await),
+        (None, None) => {
+            let scope = NamespaceScope::Namespace(&target.namespace);
+            Err(deployments::explain_if_deployment(api, scope, Some(&target.name), not_found).await)
+        }
+        (None, Some(why)) => {
+            let message = format!(
+                "{}; whether a MariaDB object has the name is not known: {why}",
+                not_found.message
+            );
+            Err(Failure {
+                message,
+                ..not_found
+            })
+        }
+    }
+}
+
+/// Combines the object with the Jobs that fail to create its StatefulSet.
+async fn with_failing_jobs(
+    api: &Api,
+    view: OperatorView,
+    depth: ObserveOptions,
+) -> UncreatedCluster {
+    let taken_at = depth.clock.now();
+    let failed_jobs = jobs::find_failing_jobs(api, &view, taken_at, depth.pod_timeout).await;
+    UncreatedCluster {
+        taken_at,
+        view,
+        failed_jobs,
+    }
+}
+
+/// The failure of a command that requires a StatefulSet, for a `MariaDB` object that has none.
+pub fn missing_stateful_set_failure(unmade: &UncreatedCluster) -> Failure {
+    let view = &unmade.view;
+    let message = format!(
+        "MariaDB {} in namespace {} has no StatefulSet: {}",
+        view.name,
+        view.namespace,
+        view.describe_status()
+    );
+    let describe = format!(
+        "kubectl -n {} describe mariadbs.{} {}",
+        view.namespace,
+        view.group.name(),
+        view.name
+    );
+    Failure::new(FailureKind::NotFound, message).hint(describe)
+}

@@ -1,0 +1,110 @@
+use super::*;
+
+fn plugin_command(args: &[&str]) -> NextCommand {
+    NextCommand::Plugin(args.iter().map(|arg| (*arg).to_owned()).collect())
+}
+
+#[test]
+fn the_users_flags_are_given_again_and_the_token_is_not() {
+    let connection = ConnectionArgs {
+        namespace: Some("shop".to_owned()),
+        context: Some("prod eu".to_owned()),
+        kubeconfig: Some("/etc/it's".into()),
+        token: Some("secret".to_owned()),
+        ..ConnectionArgs::default()
+    };
+    let secret = "secret/db-root:password".parse().unwrap();
+    let flags = InheritedFlags::new(&connection, Some(&secret), false);
+    assert_eq!(
+        flags.format_command(&plugin_command(&["explain", "MDB201"]), "shop"),
+        "kubectl mariadb explain MDB201"
+    );
+    assert_eq!(
+        flags.format_command(&plugin_command(&["status", "db"]), "shop"),
+        r"kubectl mariadb status db -n shop --kubeconfig '/etc/it'\''s' --context 'prod eu' --password-from secret/db-root:password"
+    );
+    let logs = ["logs", "db-0"].map(str::to_owned).to_vec();
+    assert_eq!(
+        flags.format_command(&NextCommand::Kubectl(logs), "shop"),
+        r"kubectl logs db-0 -n shop --kubeconfig '/etc/it'\''s' --context 'prod eu'"
+    );
+}
+
+#[test]
+fn flags_go_before_the_words_of_another_program() {
+    let flags = InheritedFlags::new(
+        &ConnectionArgs {
+            context: Some("c".to_owned()),
+            ..ConnectionArgs::default()
+        },
+        None,
+        true,
+    );
+    let exec = ["exec", "db-0", "--", "df", "-h"]
+        .map(str::to_owned)
+        .to_vec();
+    assert_eq!(
+        flags.format_command(&NextCommand::Kubectl(exec), "shop"),
+        "kubectl exec db-0 -n shop --context c -- df -h"
+    );
+}
+
+fn flags_of_shop() -> InheritedFlags {
+    let connection = ConnectionArgs {
+        namespace: Some("shop".to_owned()),
+        context: Some("prod eu".to_owned()),
+        ..ConnectionArgs::default()
+    };
+    InheritedFlags::new(&connection, None, false)
+}
+
+#[test]
+fn a_redirection_follows_the_flags_and_is_not_quoted() {
+    let save = NextCommand::kubectl_to_file("get statefulset db -o yaml", "my db.yaml");
+    assert_eq!(
+        flags_of_shop().format_command(&save, "shop"),
+        "kubectl get statefulset db -o yaml -n shop --context 'prod eu' > 'my db.yaml'"
+    );
+}
+
+#[test]
+fn commands_within_a_message_get_the_flags_too() {
+    for (text, expected) in [
+        (
+            "Run `kubectl mariadb rebuild db-1`, not `rm`.",
+            "Run `kubectl mariadb rebuild db-1 -n shop --context 'prod eu'`, not `rm`.",
+        ),
+        (
+            "`kubectl exec db-0 -- df` or `kubectl get pvc -n other`",
+            "`kubectl exec db-0 -n shop --context 'prod eu' -- df` or \
+             `kubectl get pvc -n other --context 'prod eu'`",
+        ),
+        (
+            "`kubectl mariadb status -A`",
+            "`kubectl mariadb status -A --context 'prod eu'`",
+        ),
+    ] {
+        assert_eq!(flags_of_shop().add_to_text(text), expected);
+    }
+
+    for unchanged in [
+        "db was stopped with `kubectl mariadb stop`",
+        "`kubectl mariadb explain MDB201`",
+        "a log line with `kubectl and no end",
+    ] {
+        assert_eq!(flags_of_shop().add_to_text(unchanged), unchanged);
+    }
+}
+
+#[test]
+fn without_flags_nothing_is_added() {
+    let flags = InheritedFlags::new(&ConnectionArgs::default(), None, false);
+    assert_eq!(
+        flags.format_command(&plugin_command(&["status", "db"]), "shop"),
+        "kubectl mariadb status db"
+    );
+    assert_eq!(
+        flags.format_command(&plugin_command(&["sql", "-e", ""]), "shop"),
+        "kubectl mariadb sql -e ''"
+    );
+}

@@ -1,0 +1,228 @@
+//! The message for every end of an operation.
+
+use std::collections::BTreeMap;
+
+use crate::carry_out::operation::OperationEnd;
+use crate::decide::finding::NextCommand;
+use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::lifecycle::journal::{Journal, Operation};
+use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::procedure::OperationSummary;
+use crate::decide::rules::operations as rules;
+use crate::failure::Exit;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::{OperationMessages, OperationOutput, OperationReport};
+
+impl OperationMessages<'_> {
+    /// The output for any end of an operation other than a failure.
+    #[must_use]
+    pub fn end_output(
+        &self,
+        end: OperationEnd,
+        operation: &Operation,
+        journal: &Journal,
+    ) -> OperationOutput {
+        let started_steps = operation
+            .started_steps
+            .iter()
+            .map(|step| step.id.clone())
+            .collect();
+        let can_abort = operation.can_abort() && !operation.is_aborting;
+        let name = &self.target.name;
+        let verb = self.goal.command_name();
+
+        let with_resume_and_abort = |report: OperationReport| {
+            let report = report.with_next_command(self.resume_command());
+            if can_abort {
+                report.with_next_command(self.abort_command())
+            } else {
+                report
+            }
+        };
+
+        let report = match end {
+            OperationEnd::Done { snapshot, .. } if operation.is_aborting => {
+                let reverted = OperationSummary::new(format!("The {verb} of {name} was reverted."));
+                self.completion_report(
+                    "aborted",
+                    operation
+                        .task
+                        .abort_summary(&snapshot, &operation.memo, reverted),
+                )
+            }
+            OperationEnd::Done { snapshot, remarks } => {
+                let images = if self.goal == Goal::Upgrade {
+                    Vec::new()
+                } else {
+                    image_change_notes(&operation.memo.pod_images, &snapshot)
+                };
+                let done = self.completion_report(
+                    "done",
+                    operation.completion_summary(&snapshot, journal.stop_record.as_ref()),
+                );
+                images
+                    .into_iter()
+                    .chain(remarks)
+                    .fold(done, OperationReport::with_note)
+            }
+            OperationEnd::Stopped { after_step } => {
+                let step = after_step.as_deref().map(|id| operation.describe_step(id));
+                let after = step.map_or_else(
+                    || "before the first step".to_owned(),
+                    |step| format!("after the step \"{step}\""),
+                );
+                with_resume_and_abort(self.new_report(
+                    "interrupted",
+                    Exit::Interrupted,
+                    format!("Stopped {after}. The {verb} of {name} is unfinished."),
+                ))
+            }
+            OperationEnd::PausedForDataCheck {
+                bootstrap_node,
+                container,
+            } => self.on_hold_report(bootstrap_node, &container),
+            OperationEnd::TimedOut { waiting_for } => {
+                let message = format!(
+                    "Time limit exceeded: {waiting_for}. The {verb} of {name} is unfinished."
+                );
+                let report =
+                    with_resume_and_abort(self.new_report("timedOut", Exit::TimedOut, message));
+                if can_abort {
+                    report
+                } else {
+                    report.with_next_command(self.give_up_command())
+                }
+            }
+            // If nothing was changed, there is nothing to resume.
+            OperationEnd::Refused(mut refusal) if journal.current.is_none() => {
+                refusal
+                    .suggested_commands
+                    .retain(|command| !is_operation_command(command));
+                return self.refusal_output(&refusal, false);
+            }
+            OperationEnd::Refused(refusal) => {
+                return self.refusal_output(&self.add_resume_command(refusal), true);
+            }
+            OperationEnd::PlanChanged(plan) => {
+                let reasons = plan
+                    .steps
+                    .iter()
+                    .map(|step| format!("remaining step: {}", step.description));
+                let summary = format!(
+                    "{name} has changed: the remaining steps are not those that were confirmed"
+                );
+                return self.refusal_output(
+                    &self.add_resume_command(
+                        Refusal::new(&rules::PLAN_CHANGED, summary).with_evidence(reasons),
+                    ),
+                    true,
+                );
+            }
+            OperationEnd::TakenOver => {
+                let summary = format!(
+                    "another run has taken over the {verb} of {name}; this one changes nothing more"
+                );
+                let refusal = Refusal::new(&rules::TAKEN_OVER, summary)
+                    .suggest_plugin(&format!("operation show {name}"));
+                return self.refusal_output(&refusal, true);
+            }
+            OperationEnd::Failed(failure) => {
+                self.new_report("failed", Exit::Failed, failure.message)
+            }
+        };
+
+        OperationOutput::Ended(report.with_started_steps(started_steps))
+    }
+
+    /// The report of an operation on hold: how to check the data, and how to continue. `operation
+    /// abort` is no longer possible.
+    fn on_hold_report(&self, bootstrap_node: Ordinal, container: &str) -> OperationReport {
+        let name = &self.target.name;
+        let verb = self.goal.command_name();
+        let pod = bootstrap_pod_name(name, bootstrap_node);
+        let message = format!(
+            "{pod} is bootstrapped, and is the only member of {name}. No Service selects it, except the one by which the members find \
+             each other. Check its data, then resume: the others join, and clients reach each member as soon as it is Ready. The {verb} of \
+             {name} is unfinished."
+        );
+
+        let check = [
+            "exec", "-it", &pod, "-c", container, "--", "mariadb", "-uroot", "-p",
+        ]
+        .map(str::to_owned);
+        let check = self.flags.format_command(
+            &NextCommand::Kubectl(check.to_vec()),
+            &self.target.namespace,
+        );
+
+        self.new_report("onHold", Exit::Ok, message)
+            .with_next_command(check)
+            .with_next_command(self.resume_command())
+    }
+
+    fn add_resume_command(&self, refusal: Refusal) -> Refusal {
+        // A refusal that already suggests `resume` or `abort` knows which one helps: the other may
+        // end in the same refusal.
+        if refusal.suggested_commands.iter().any(is_operation_command) {
+            return refusal;
+        }
+
+        refusal.suggest_plugin(&format!("operation resume {}", self.target.name))
+    }
+
+    fn completion_report(&self, outcome: &str, completion: OperationSummary) -> OperationReport {
+        let next = completion
+            .next_commands
+            .iter()
+            .map(|command| self.flags.format_command(command, &self.target.namespace));
+        next.fold(
+            self.new_report(outcome, Exit::Ok, completion.message),
+            OperationReport::with_next_command,
+        )
+    }
+}
+
+/// Whether `command` is one of the `operation …` commands.
+fn is_operation_command(command: &NextCommand) -> bool {
+    matches!(command, NextCommand::Plugin(words) if words.first().is_some_and(|word| word == "operation"))
+}
+
+/// A note for each pod that runs another image than `before`, whether or not the image name changed
+/// (safety B8).
+fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) -> Vec<String> {
+    let container = &snapshot.objects.stateful_set.layout.server_container;
+    let pods = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref());
+
+    let containers = pods.filter_map(|pod| {
+        Some((
+            pod,
+            pod.containers
+                .iter()
+                .find(|pod_container| pod_container.name == *container)?,
+        ))
+    });
+    let changed = containers.filter_map(|(pod, pod_container)| {
+        Some((
+            pod,
+            pod_container,
+            before
+                .get(&pod.name)
+                .filter(|image| **image != pod_container.image_id)?,
+        ))
+    });
+
+    changed
+        .map(|(pod, pod_container, before)| {
+            format!(
+                "{} runs another image than before: {}, not {before}",
+                pod.name, pod_container.image_id
+            )
+        })
+        .collect()
+}

@@ -1,0 +1,92 @@
+//! An operation that is given up, and what is left to do by hand.
+
+use crate::carry_out::journal::{GIVEN_UP_KEY, journal_name};
+use crate::decide::operation::lifecycle::give_up::ManualCompletion;
+use crate::decide::operation::lifecycle::journal::Operation;
+use crate::decide::operation::plan::goal::Goal;
+use crate::failure::Exit;
+use crate::model::names::Target;
+use crate::output::command_line::InheritedFlags;
+
+use super::{OperationMessages, OperationOutput, OperationReport};
+
+impl<'a> OperationMessages<'a> {
+    /// The messages for `operation abort --give-up`. `operation` is `None` if the journal cannot be
+    /// read.
+    #[must_use]
+    pub fn for_give_up(
+        target: &'a Target,
+        operation: Option<&Operation>,
+        flags: InheritedFlags,
+    ) -> Self {
+        match operation {
+            Some(operation) => Self::from_operation(target, operation, flags),
+            None => Self {
+                target,
+                goal: Goal::Recover,
+                ordinal: None,
+                replicas: None,
+                typed_command: Some(String::new()),
+                flags,
+                task: None,
+            },
+        }
+    }
+}
+
+impl OperationMessages<'_> {
+    /// The command that started the operation, or `operation` if the journal cannot be read.
+    fn original_verb(&self) -> &'static str {
+        if self.typed_command.is_some() {
+            "operation"
+        } else {
+            self.goal.command_name()
+        }
+    }
+
+    #[must_use]
+    pub fn give_up_question(&self) -> String {
+        let Self { target, .. } = self;
+        format!(
+            "Give up the unfinished {} of {} in namespace {}?",
+            self.original_verb(),
+            target.name,
+            target.namespace
+        )
+    }
+
+    #[must_use]
+    pub fn given_up_output(&self, by_hand: ManualCompletion, is_dry_run: bool) -> OperationOutput {
+        let config_map_name = journal_name(&self.target.name);
+        let verb = self.original_verb();
+        let set = &self.target.name;
+
+        let message = if is_dry_run {
+            format!(
+                "The lock of the unfinished {verb} of {set} would be removed. Nothing was changed."
+            )
+        } else {
+            format!(
+                "The lock of the unfinished {verb} of {set} is removed; nothing else was changed. The record is in configmap/{config_map_name}, \
+                 key {GIVEN_UP_KEY}. To finish by hand, run the commands below in this order."
+            )
+        };
+
+        let report = OperationReport::new(
+            self.target,
+            verb,
+            if is_dry_run { "wouldGiveUp" } else { "givenUp" },
+            Exit::Ok,
+            message,
+        );
+        let report = by_hand
+            .state_lines
+            .into_iter()
+            .fold(report, OperationReport::with_note);
+        let lines = by_hand
+            .commands
+            .iter()
+            .map(|command| self.flags.format_command(command, &self.target.namespace));
+        OperationOutput::Ended(lines.fold(report, OperationReport::with_next_command))
+    }
+}

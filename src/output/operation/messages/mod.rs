@@ -1,0 +1,509 @@
+//! Messages of an operation: before it begins, how it ended, and how to continue.
+
+mod ended;
+mod given_up;
+mod volumes;
+
+use std::time::Duration;
+
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::journal::{JournalHandle, JournalWriteError};
+use crate::carry_out::operation::OperationEnd;
+use crate::decide::finding::NextCommand;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
+use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
+use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::{Plan, Refusal};
+use crate::decide::volumes::report::VolumeOutcome;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::fact::Why;
+use crate::model::names::{Ordinal, Target};
+use crate::output::command_line::InheritedFlags;
+use crate::output::style::TextStyle;
+use crate::output::styled::StyledText;
+use crate::output::volumes::VolumeChange;
+
+use super::{OperationReport, PlanOutput, RefusalOutput};
+
+const NO_TERMINAL_MESSAGE: &str = "Confirmation requires a terminal: add -y to confirm.";
+
+/// The output of a command that changes something.
+pub enum OperationOutput {
+    Refused(RefusalOutput),
+    Planned(PlanOutput),
+    Ended(OperationReport),
+    Volumes(VolumeChange),
+}
+
+impl OperationOutput {
+    /// Adds a sentence, given without its full stop, about the state in which the command ends.
+    #[must_use]
+    pub fn with_state(self, state: Option<&str>) -> Self {
+        match (self, state) {
+            (Self::Ended(mut ended), Some(state)) => {
+                ended.message = format!("{} {state}.", ended.message);
+                Self::Ended(ended)
+            }
+            (Self::Refused(mut refused), Some(state)) => {
+                refused.evidence.push(format!("{state}."));
+                Self::Refused(refused)
+            }
+            (output, _) => output,
+        }
+    }
+}
+
+/// Builds the messages and results of one operation on one cluster.
+#[derive(Clone)]
+pub struct OperationMessages<'a> {
+    pub target: &'a Target,
+    pub goal: Goal,
+    /// The ordinal of the pod, if the command is about one pod.
+    pub ordinal: Option<Ordinal>,
+    /// The desired number of members, for `scale`.
+    pub replicas: Option<u32>,
+    /// The command as the user types it. `None` if it was typed in an earlier run.
+    pub typed_command: Option<String>,
+    pub flags: InheritedFlags,
+    /// The task of the operation. `None` if the operation has not started.
+    task: Option<Task>,
+}
+
+impl<'a> OperationMessages<'a> {
+    /// The messages for a command that starts an operation.
+    #[must_use]
+    pub fn from_intent(target: &'a Target, intent: &Intent, flags: InheritedFlags) -> Self {
+        let typed_command = Some(intent.command_line(&target.name));
+        Self {
+            target,
+            goal: intent.goal(),
+            ordinal: intent.target_ordinal(),
+            replicas: intent.desired_members(),
+            typed_command,
+            flags,
+            task: None,
+        }
+    }
+
+    #[must_use]
+    pub fn with_task(&self, task: &Task) -> Self {
+        Self {
+            task: Some(task.clone()),
+            ..self.clone()
+        }
+    }
+
+    /// A copy with the task as the journal records it now, including its progress.
+    #[must_use]
+    pub fn with_task_from_journal(&self, held: &JournalHandle<'_>) -> Self {
+        Self {
+            task: held
+                .current_or_last_operation()
+                .map(|operation| operation.task.clone()),
+            ..self.clone()
+        }
+    }
+
+    /// The messages for an operation that was started earlier.
+    #[must_use]
+    pub fn from_operation(
+        target: &'a Target,
+        operation: &Operation,
+        flags: InheritedFlags,
+    ) -> Self {
+        let replicas = operation.task.desired_members();
+        Self {
+            target,
+            goal: operation.goal,
+            ordinal: operation.target_ordinal(),
+            replicas,
+            typed_command: None,
+            flags,
+            task: None,
+        }
+    }
+}
+
+impl OperationMessages<'_> {
+    fn format_plugin_command(&self, words: &str) -> String {
+        self.flags
+            .format_command(&NextCommand::plugin(words), &self.target.namespace)
+    }
+
+    /// The name of the pod that the operation is about, or else of the cluster.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        self.ordinal.map_or_else(
+            || self.target.name.clone(),
+            |ordinal| ordinal.pod_name(&self.target.name),
+        )
+    }
+
+    fn command_words(&self) -> String {
+        self.typed_command
+            .clone()
+            .unwrap_or_else(|| format!("{} {}", self.goal.command_name(), self.subject()))
+    }
+
+    /// Builds the output of `plan`. `responses` has the API server's response to each step.
+    #[must_use]
+    pub fn plan_output(&self, plan: &Plan, responses: Option<&[Option<String>]>) -> PlanOutput {
+        let pod = self
+            .ordinal
+            .map(|ordinal| ordinal.pod_name(&self.target.name));
+        PlanOutput {
+            pod,
+            ..PlanOutput::new(self.target, self.goal, plan, responses)
+        }
+    }
+
+    fn new_report(&self, outcome: &str, exit: Exit, message: impl Into<String>) -> OperationReport {
+        OperationReport::new(
+            self.target,
+            self.goal.command_name(),
+            outcome,
+            exit,
+            message,
+        )
+    }
+
+    #[must_use]
+    pub fn nothing_to_do(&self, why: String) -> OperationOutput {
+        OperationOutput::Ended(self.new_report("nothingToDo", Exit::Ok, why))
+    }
+
+    #[must_use]
+    pub fn goal_already_reached(&self) -> OperationOutput {
+        self.volumes_output(VolumeOutcome::NothingToDo)
+            .unwrap_or_else(|| {
+                self.nothing_to_do(format!("there is nothing to do for {}", self.target.name))
+            })
+    }
+
+    #[must_use]
+    pub fn refusal_output(&self, refusal: &Refusal, is_unfinished: bool) -> OperationOutput {
+        OperationOutput::Refused(RefusalOutput::new(
+            self.target,
+            refusal,
+            is_unfinished,
+            &self.flags,
+        ))
+    }
+
+    /// Builds the output of a dry run. `responses` has the API server's response to each step.
+    #[must_use]
+    pub fn dry_run_output(
+        &self,
+        plan: &Plan,
+        responses: Option<&[Option<Result<(), ChangeFailure>>]>,
+    ) -> OperationOutput {
+        let describe_response = |response: &Option<Result<(), ChangeFailure>>| {
+            response.as_ref().map(|response| match response {
+                Ok(()) => "accepted".to_owned(),
+                Err(denied) => Why::from(denied.clone()).to_string(),
+            })
+        };
+        let response_texts: Option<Vec<Option<String>>> =
+            responses.map(|responses| responses.iter().map(describe_response).collect());
+
+        let mut planned = self.plan_output(plan, response_texts.as_deref());
+        if let Some(failure) = responses.and_then(|responses| self.first_rejection(responses)) {
+            planned.exit = failure.exit_code();
+            // A request that belongs to no step has no line of its own.
+            if planned.steps.iter().all(|step| {
+                step.server_response
+                    .as_ref()
+                    .is_none_or(|server| server == "accepted")
+            }) {
+                planned.notes.push(failure.message);
+            }
+        }
+
+        self.planned_volumes_output(plan, &planned)
+            .unwrap_or(OperationOutput::Planned(planned))
+    }
+
+    /// The output of a command whose plan the API server would reject.
+    ///
+    /// # Errors
+    /// Returns `failure`, unless there is a result for each PVC.
+    pub fn rejected_plan_output(
+        &self,
+        failure: Failure,
+        plan: &Plan,
+        responses: &[Option<Result<(), ChangeFailure>>],
+    ) -> Result<OperationOutput, Failure> {
+        match self.dry_run_output(plan, Some(responses)) {
+            volumes @ OperationOutput::Volumes(_) if failure.kind != FailureKind::Forbidden => {
+                Ok(volumes)
+            }
+            _ => Err(failure),
+        }
+    }
+
+    /// The failure for the first step that the API server would reject.
+    #[must_use]
+    pub fn first_rejection(
+        &self,
+        responses: &[Option<Result<(), ChangeFailure>>],
+    ) -> Option<Failure> {
+        let denied = responses
+            .iter()
+            .flatten()
+            .find_map(|response| response.as_ref().err())?;
+
+        let kind = if matches!(denied, ChangeFailure::Forbidden(_)) {
+            FailureKind::Forbidden
+        } else {
+            FailureKind::Other
+        };
+        if matches!(denied, ChangeFailure::Conflict | ChangeFailure::NotFound) {
+            let text = format!(
+                "another client changed the objects of this {} during every check; this command changed nothing",
+                self.goal.command_name()
+            );
+            return Some(Failure::new(kind, text).hint("run the command again in a minute"));
+        }
+
+        if let ChangeFailure::NotRun(why) = denied {
+            return Some(Failure::new(kind, format!("{why}; nothing was changed")));
+        }
+
+        let why = Why::from(denied.clone());
+        let text = format!(
+            "the API server would not accept a step of this {}: {why}; nothing was changed",
+            self.goal.command_name()
+        );
+        Some(Failure::new(kind, text).hint(format!(
+            "see which one: {}",
+            self.format_plugin_command(&format!("{} --dry-run=server", self.command_words()))
+        )))
+    }
+
+    #[must_use]
+    pub fn confirmation_question(&self) -> String {
+        let to = self
+            .replicas
+            .map_or_else(String::new, |replicas| format!(" to {replicas}"));
+        let verb = self.goal.command_name();
+        let verb = verb.strip_prefix("pvc ").map_or_else(
+            || capitalize(verb),
+            |verb| format!("{} the PVCs of", capitalize(verb)),
+        );
+
+        format!(
+            "{verb} {}{to} in namespace {}?",
+            self.subject(),
+            self.target.namespace
+        )
+    }
+
+    #[must_use]
+    pub fn no_terminal_output(&self) -> OperationOutput {
+        let ended = self.new_report(
+            "notConfirmed",
+            Exit::Refused,
+            format!("{NO_TERMINAL_MESSAGE} Nothing was changed."),
+        );
+        self.volumes_output(VolumeOutcome::NoTerminal)
+            .unwrap_or(OperationOutput::Ended(ended))
+    }
+
+    #[must_use]
+    pub fn declined_output(&self) -> OperationOutput {
+        let ended = self.new_report("declined", Exit::Declined, "Nothing was changed.");
+        self.volumes_output(VolumeOutcome::Declined)
+            .unwrap_or(OperationOutput::Ended(ended))
+    }
+
+    #[must_use]
+    pub fn nothing_to_resume(target: &Target) -> OperationOutput {
+        let message = format!("No operation on {} is unfinished.", target.name);
+        OperationOutput::Ended(OperationReport::new(
+            target,
+            "operation",
+            "nothingToDo",
+            Exit::Ok,
+            message,
+        ))
+    }
+
+    #[must_use]
+    pub fn orphaned_operation_output(&self) -> OperationOutput {
+        let name = &self.target.name;
+        let message = format!(
+            "The unfinished {} belongs to an older StatefulSet {name} that was deleted: there is nothing to continue. The next operation \
+             on {name} moves it to the history.",
+            self.goal.command_name()
+        );
+        OperationOutput::Ended(self.new_report("nothingToDo", Exit::Ok, message))
+    }
+
+    pub fn render_heartbeat_wait(
+        &self,
+        holder: Option<&LockHolder>,
+        wait_time: Duration,
+        out: &mut StyledText,
+    ) {
+        let who = holder.map_or("another run", |holder| holder.user_at_host.as_str());
+        let text = format!(
+            "{who} may still be running it: checking the heartbeat for {} s",
+            wait_time.as_secs()
+        );
+        out.push_line(TextStyle::Faint, text);
+    }
+
+    pub fn render_plan_changed(&self, out: &mut StyledText) {
+        out.push_line(
+            TextStyle::Warning,
+            "The cluster has changed: this is not the plan that was confirmed before.",
+        );
+    }
+
+    /// The output for a run that could not take the lock: a refusal if another run holds it.
+    ///
+    /// # Errors
+    /// If the journal could not be written.
+    pub fn lock_not_acquired_output(
+        &self,
+        why: JournalWriteError,
+    ) -> Result<OperationOutput, Failure> {
+        match why {
+            JournalWriteError::TakenOver(holder) => self
+                .end_volumes_output(&OperationEnd::TakenOver)
+                .unwrap_or_else(|| {
+                    Ok(self.refusal_output(&lock_held_refusal(self.target, holder.as_ref()), true))
+                }),
+            JournalWriteError::Failed(failure) => Err(failure),
+        }
+    }
+
+    #[must_use]
+    pub fn not_running_output(&self) -> OperationOutput {
+        let message = format!(
+            "The {} of {} is not running now.",
+            self.goal.command_name(),
+            self.target.name
+        );
+        OperationOutput::Ended(
+            self.new_report("nothingToDo", Exit::Ok, message)
+                .with_next_command(self.resume_command()),
+        )
+    }
+
+    #[must_use]
+    pub fn stop_requested_output(&self, holder: &LockHolder) -> OperationOutput {
+        let message = format!(
+            "{} is asked to stop the {} of {} after its current step.",
+            holder.user_at_host,
+            self.goal.command_name(),
+            self.target.name
+        );
+        OperationOutput::Ended(
+            self.new_report("asked", Exit::Ok, message)
+                .with_next_command(
+                    self.format_plugin_command(&format!("operation show {}", self.target.name)),
+                ),
+        )
+    }
+
+    fn resume_command(&self) -> String {
+        self.format_plugin_command(&format!("operation resume {}", self.target.name))
+    }
+
+    fn abort_command(&self) -> String {
+        self.format_plugin_command(&format!("operation abort {}", self.target.name))
+    }
+
+    fn give_up_command(&self) -> String {
+        self.format_plugin_command(&format!("operation abort {} --give-up", self.target.name))
+    }
+
+    /// Adds to the failure of an operation which step was started last, and how to continue.
+    #[must_use]
+    pub fn add_recovery_hint(&self, failure: Failure, operation: Option<&Operation>) -> Failure {
+        let Some(operation) = operation else {
+            return failure.with_detail("nothing was changed");
+        };
+
+        let last = operation.started_steps.last();
+        let state = last.map_or_else(
+            || "no step was started".to_owned(),
+            |started_step| {
+                format!(
+                    "the last started step: {}",
+                    operation.describe_step(&started_step.id)
+                )
+            },
+        );
+
+        let hint = if operation.can_abort() {
+            format!(
+                "continue: {}; undo: {}",
+                self.resume_command(),
+                self.abort_command()
+            )
+        } else {
+            format!(
+                "continue: {}; or remove the lock and finish by hand: {}",
+                self.resume_command(),
+                self.give_up_command()
+            )
+        };
+
+        failure.with_detail(&state).hint(hint)
+    }
+
+    /// The output for a cluster that did not recover by itself in time.
+    #[must_use]
+    pub fn wait_timed_out_output(&self, why: &str, elapsed: Duration) -> OperationOutput {
+        let name = &self.target.name;
+        let message = format!(
+            "Waited for {} s without success: {why}. Nothing was changed.",
+            elapsed.as_secs()
+        );
+        OperationOutput::Ended(
+            self.new_report("timedOut", Exit::TimedOut, message)
+                .with_next_command(self.format_plugin_command(&format!("status {name}"))),
+        )
+    }
+
+    /// The output of a dry run in which the command would only wait, because the cluster may
+    /// recover by itself.
+    #[must_use]
+    pub fn would_wait_output(&self, why: &str, limit: Duration) -> OperationOutput {
+        let message = format!(
+            "The command would only wait, up to {} s: {why}.",
+            limit.as_secs()
+        );
+        OperationOutput::Ended(self.new_report("wouldWait", Exit::Ok, message))
+    }
+
+    /// The output after the user answered the second question with no. The operation stays
+    /// unfinished.
+    #[must_use]
+    pub fn second_question_declined_output(&self, started_steps: &[String]) -> OperationOutput {
+        let name = &self.target.name;
+        let verb = self.goal.command_name();
+        let ended = self.new_report(
+            "declined",
+            Exit::Declined,
+            format!("Nothing more was done. The {verb} of {name} is unfinished."),
+        );
+        OperationOutput::Ended(
+            ended
+                .with_started_steps(started_steps.to_vec())
+                .with_next_command(self.resume_command())
+                .with_next_command(self.abort_command()),
+        )
+    }
+}
+
+fn capitalize(word: &str) -> String {
+    let mut letters = word.chars();
+    letters.next().map_or_else(String::new, |first| {
+        first.to_uppercase().collect::<String>() + letters.as_str()
+    })
+}

@@ -1,0 +1,147 @@
+//! The results of operations on PVCs, which have a line for each PVC. Every function returns `None`
+//! for other operations.
+
+use crate::carry_out::operation::OperationEnd;
+use crate::decide::finding::NextCommand;
+use crate::decide::operation::plan::{Plan, Refusal};
+use crate::decide::rules::volumes::CHANGED_MEANWHILE;
+use crate::decide::volumes::report::{VolumeOutcome, VolumeReport};
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::output::volumes::VolumeChange;
+
+use super::{NO_TERMINAL_MESSAGE, OperationMessages, OperationOutput, PlanOutput};
+
+impl OperationMessages<'_> {
+    fn volume_report(&self, outcome: VolumeOutcome, why: Option<&str>) -> Option<VolumeReport> {
+        self.task
+            .as_ref()?
+            .volume_report(&self.target.name, outcome, why)
+    }
+
+    fn volume_change(&self, report: &VolumeReport) -> VolumeChange {
+        VolumeChange::new(self.target, self.goal.command_name(), report, &self.flags)
+    }
+
+    pub(super) fn volumes_output(&self, outcome: VolumeOutcome) -> Option<OperationOutput> {
+        let mut report = self.volume_report(outcome, None)?;
+        if outcome == VolumeOutcome::NoTerminal {
+            report.message = format!("{NO_TERMINAL_MESSAGE} {}", report.message);
+        }
+        Some(OperationOutput::Volumes(self.volume_change(&report)))
+    }
+
+    pub(super) fn planned_volumes_output(
+        &self,
+        plan: &Plan,
+        planned: &PlanOutput,
+    ) -> Option<OperationOutput> {
+        let outcome = if planned.exit == Exit::Ok {
+            VolumeOutcome::Planned
+        } else {
+            VolumeOutcome::Denied
+        };
+        let mut change = self
+            .volume_change(&self.volume_report(outcome, None)?)
+            .with_exit(planned.exit);
+
+        for (step, response) in plan
+            .steps
+            .iter()
+            .zip(&planned.steps)
+            .filter_map(|(step, shown)| Some((step, shown.server_response.as_ref()?)))
+        {
+            if let Some(volume) = change
+                .volumes
+                .iter_mut()
+                .find(|volume| step.action.pvc_name() == Some(&volume.name))
+            {
+                volume.server_response = Some(response.clone());
+            }
+            if response != "accepted" {
+                change.message = format!(
+                    "The API server would reject the step \"{}\": {response}. Nothing was changed.",
+                    step.id
+                );
+            }
+        }
+
+        Some(OperationOutput::Volumes(change))
+    }
+
+    /// The result for each PVC at the `end` of an operation. `None` for other operations, and for
+    /// an end that concerns no particular PVC.
+    #[must_use]
+    pub fn end_volumes_output(
+        &self,
+        end: &OperationEnd,
+    ) -> Option<Result<OperationOutput, Failure>> {
+        let name = &self.target.name;
+        let done = self.volume_report(VolumeOutcome::Done, None)?;
+        let unfinished = |outcome, why: &str| {
+            let mut report = self.volume_report(outcome, Some(why))?;
+            report
+                .next_commands
+                .push(NextCommand::plugin(&format!("operation resume {name}")));
+            Some(report)
+        };
+
+        let report = match end {
+            OperationEnd::Done { .. } => done,
+            OperationEnd::Stopped { .. } => {
+                let failure = Failure::new(
+                    FailureKind::Interrupted,
+                    format!("interrupted: {}", done.message),
+                );
+                return Some(Err(failure.hint(format!(
+                    "continue: {}; end it: {}",
+                    self.resume_command(),
+                    self.abort_command()
+                ))));
+            }
+            OperationEnd::Refused(refusal) => {
+                return Some(Ok(self.stopped_volumes_output(refusal)));
+            }
+            OperationEnd::TakenOver => {
+                let refusal = Refusal::new(
+                    &CHANGED_MEANWHILE,
+                    format!("another operation on {name} has begun since this command did"),
+                );
+                return Some(Ok(self.stopped_volumes_output(
+                    &refusal.suggest_plugin(&format!("operation show {name}")),
+                )));
+            }
+            OperationEnd::TimedOut { waiting_for } => unfinished(
+                VolumeOutcome::TimedOut,
+                &format!("time limit exceeded: {waiting_for}"),
+            )?,
+            OperationEnd::Failed(failure) if failure.kind == FailureKind::Other => {
+                unfinished(VolumeOutcome::Failed, &failure.message)?
+            }
+            OperationEnd::Failed(_)
+            | OperationEnd::PlanChanged(_)
+            | OperationEnd::PausedForDataCheck { .. } => {
+                return None;
+            }
+        };
+
+        Some(Ok(OperationOutput::Volumes(self.volume_change(&report))))
+    }
+
+    fn stopped_volumes_output(&self, refusal: &Refusal) -> OperationOutput {
+        let Some(mut report) = self.volume_report(
+            VolumeOutcome::Stopped,
+            Some(&refusal.summary_with_evidence()),
+        ) else {
+            return self.refusal_output(refusal, false);
+        };
+
+        report.rule = Some(refusal.rule);
+        report
+            .next_commands
+            .retain(|command| !refusal.suggested_commands.contains(command));
+        report
+            .next_commands
+            .splice(0..0, refusal.suggested_commands.clone());
+        OperationOutput::Volumes(self.volume_change(&report))
+    }
+}

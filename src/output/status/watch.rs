@@ -1,0 +1,203 @@
+//! `status --watch`: a live screen, or a line or a document for each change.
+
+use std::collections::VecDeque;
+
+use jiff::Timestamp;
+
+use super::{ClusterStatusReport, StatusList, describe_changes};
+use crate::cli::global::OutputFormat;
+use crate::failure::Exit;
+use crate::model::fact::LostUpdates;
+use crate::output::style::TextStyle;
+use crate::output::styled::{Span, StyledText};
+use crate::output::{CommandOutput, Printer};
+
+/// How many recent changes the live screen shows.
+const MAX_RECENT_CHANGES: usize = 5;
+const KEY_HELP: &str = "q: end · Ctrl-C: interrupt";
+
+/// The state of `status --watch`: the last status of each cluster, and what has changed.
+pub struct StatusHistory {
+    items: Vec<ClusterStatusReport>,
+    connection_loss: Option<LostUpdates>,
+    /// Whether to show a list with one row for each cluster, even if there is only one.
+    is_always_list: bool,
+    /// The recent changes, each as its time and its description.
+    recent_changes: VecDeque<(String, String)>,
+    /// The changes that are not shown yet, each with the status of its cluster. The list of
+    /// sentences is empty for the first check.
+    pending_changes: Vec<(ClusterStatusReport, Vec<String>)>,
+    has_first_check: bool,
+}
+
+impl StatusHistory {
+    #[must_use]
+    pub const fn new(is_always_list: bool) -> Self {
+        Self {
+            items: Vec::new(),
+            connection_loss: None,
+            is_always_list,
+            recent_changes: VecDeque::new(),
+            pending_changes: Vec::new(),
+            has_first_check: false,
+        }
+    }
+
+    /// Records a new check of all clusters.
+    pub fn record_check(
+        &mut self,
+        items: Vec<ClusterStatusReport>,
+        connection_loss: Option<&LostUpdates>,
+    ) {
+        let is_same_cluster = |one: &ClusterStatusReport, other: &ClusterStatusReport| {
+            (&one.namespace, &one.name) == (&other.namespace, &other.name)
+        };
+
+        for new in &items {
+            match self.items.iter().find(|old| is_same_cluster(old, new)) {
+                Some(old) => {
+                    let sentences = describe_changes(old, new);
+                    if !sentences.is_empty() {
+                        self.pending_changes.push((new.clone(), sentences));
+                    }
+                }
+                None if self.has_first_check => self
+                    .pending_changes
+                    .push((new.clone(), vec!["is new".to_owned()])),
+                None => self.pending_changes.push((new.clone(), Vec::new())),
+            }
+        }
+
+        for old in self
+            .items
+            .iter()
+            .filter(|old| !items.iter().any(|new| is_same_cluster(old, new)))
+        {
+            self.pending_changes
+                .push((old.clone(), vec!["the StatefulSet is gone".to_owned()]));
+        }
+
+        self.items = items;
+        self.connection_loss = connection_loss.cloned();
+        self.has_first_check = true;
+    }
+
+    /// Prints what has changed since the last call. Returns `false` if the output is closed.
+    pub fn print_changes(&mut self, printer: &mut Printer) -> bool {
+        let pending_changes = std::mem::take(&mut self.pending_changes);
+        if printer.can_show_live() {
+            for (status, sentences) in pending_changes
+                .iter()
+                .filter(|(_, sentences)| !sentences.is_empty())
+            {
+                let at = change_time(status);
+                let cluster_prefix = if self.items.len() > 1 {
+                    format!("{}/{}  ", status.namespace, status.name)
+                } else {
+                    String::new()
+                };
+                self.recent_changes.push_back((
+                    at.strftime("%H:%M:%S").to_string(),
+                    format!("{cluster_prefix}{}", sentences.join("; ")),
+                ));
+            }
+
+            while self.recent_changes.len() > MAX_RECENT_CHANGES {
+                self.recent_changes.pop_front();
+            }
+            return !self.has_first_check || self.draw_live_screen(printer).is_ok();
+        }
+
+        pending_changes.iter().all(|(status, sentences)| {
+            if printer.format() == OutputFormat::Jsonl {
+                printer.print_jsonl(status).is_ok()
+            } else {
+                printer
+                    .print_line(&format_change_line(status, sentences))
+                    .is_ok()
+            }
+        })
+    }
+
+    fn draw_live_screen(&self, printer: &mut Printer) -> std::io::Result<()> {
+        match &self.items[..] {
+            [only] if !self.is_always_list => {
+                printer.show_live(only, |out| self.render_footer(out))
+            }
+            several => printer.show_live(&StatusList::new(several.to_vec()), |out| {
+                self.render_footer(out);
+            }),
+        }
+    }
+
+    /// Writes the recent changes and the key help. The newest change comes first, because the end
+    /// is cut off if there is no room.
+    fn render_footer(&self, out: &mut StyledText) {
+        if self.items.is_empty() {
+            let why = self
+                .connection_loss
+                .as_ref()
+                .map_or("no cluster is left", |connection_loss| {
+                    connection_loss.reason.as_str()
+                });
+            out.push_wrapped(Vec::new(), TextStyle::Faint, why);
+        }
+
+        out.end_line();
+        for (at, what) in self.recent_changes.iter().rev() {
+            out.push_wrapped(
+                vec![Span::new(TextStyle::Faint, format!("{at}  "))],
+                TextStyle::Faint,
+                what,
+            );
+        }
+        if !self.recent_changes.is_empty() {
+            out.end_line();
+        }
+        out.push_line(TextStyle::Faint, KEY_HELP);
+    }
+
+    /// Prints the last state on the normal screen, and returns its exit code.
+    pub fn finish(self, printer: &mut Printer) -> Exit {
+        let list = StatusList::new(self.items);
+        let exit = list.exit_status();
+        let exit = if self.connection_loss.is_some() && exit == Exit::Ok {
+            Exit::Unobserved
+        } else {
+            exit
+        };
+
+        if printer.can_show_live() {
+            match &list.items[..] {
+                [only] if !self.is_always_list => drop(printer.print_result(only)),
+                _ => drop(printer.print_result(&list)),
+            }
+        }
+
+        exit
+    }
+}
+
+/// Formats a log line such as `2026-11-21T03:43:07Z shop/db Degraded: … | db-2 Synced → Running;
+/// db-2 is not Ready`.
+fn format_change_line(status: &ClusterStatusReport, sentences: &[String]) -> String {
+    let at = change_time(status).strftime("%Y-%m-%dT%H:%M:%SZ");
+    let what = if sentences.is_empty() {
+        String::new()
+    } else {
+        format!(" | {}", sentences.join("; "))
+    };
+    format!(
+        "{at} {}/{} {}{what}",
+        status.namespace, status.name, status.headline
+    )
+}
+
+/// The time to show with a change. If the API server cannot be reached, that is when the connection
+/// was lost, since the status itself is older.
+fn change_time(status: &ClusterStatusReport) -> Timestamp {
+    status
+        .connection_loss
+        .as_ref()
+        .map_or(status.checked_at, |connection_loss| connection_loss.since)
+}

@@ -1,0 +1,79 @@
+//! The `status` document of a `MariaDB` object that has no StatefulSet.
+
+use super::manager::{ManagerKind, ManagerStatus, OperatorStatus};
+use super::{ClusterStatusReport, FindingStatus, TopologyStatus, UnreadFact};
+use crate::decide::finding::Severity;
+use crate::decide::verdict::verdict_without_statefulset;
+use crate::decide::{self, MissingFact, MissingFacts};
+use crate::model::fact::Why;
+use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::output::command_line::InheritedFlags;
+
+impl ClusterStatusReport {
+    /// Builds the document of a `MariaDB` object that has no StatefulSet.
+    #[must_use]
+    pub fn without_stateful_set(
+        unmade: &UncreatedCluster,
+        fail_on: Option<Severity>,
+        flags: &InheritedFlags,
+    ) -> Self {
+        let target = unmade.target();
+        let verdict = verdict_without_statefulset(unmade);
+        let exit = decide::verdict_exit_code(&verdict.findings, &MissingFacts::default(), fail_on);
+        let operator = Some(OperatorStatus::without_stateful_set(&unmade.view));
+
+        Self {
+            checked_at: unmade.taken_at,
+            topology: TopologyStatus::Unknown,
+            manager: ManagerStatus {
+                kind: ManagerKind::Operator,
+                chart: None,
+                operator,
+            },
+            state: verdict.state,
+            exit_code: exit.code(),
+            has_stateful_set: false,
+            replicas: unmade.view.spec.replicas,
+            ready_replicas: 0,
+            versions: Vec::new(),
+            findings: verdict
+                .findings
+                .iter()
+                .map(|finding| FindingStatus::new(finding, &target, flags))
+                .collect(),
+            headline: verdict.headline,
+            namespace: target.namespace,
+            name: target.name,
+            pods: Vec::new(),
+            galera: None,
+            replication: None,
+            last_backup: None,
+            unread_facts: Vec::new(),
+            connection_loss: None,
+            stability: None,
+            exit,
+        }
+    }
+
+    /// Adds why `MariaDB` objects without a StatefulSet could not be listed.
+    #[must_use]
+    pub fn with_listing_error(mut self, why: Option<&Why>) -> Self {
+        let unseen = why
+            .map(mariadb_listing_error)
+            .filter(|unseen| !self.unread_facts.contains(unseen));
+        self.unread_facts.extend(unseen);
+        self
+    }
+}
+
+/// The unread fact for `MariaDB` objects that could not be listed.
+pub(super) fn mariadb_listing_error(why: &Why) -> UnreadFact {
+    UnreadFact::new(
+        &MissingFact {
+            fact: "mariadbs",
+            pod: None,
+            why: why.clone(),
+        },
+        false,
+    )
+}

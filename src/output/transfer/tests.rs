@@ -1,0 +1,18 @@
+use super::*;
+
+#[test]
+fn an_estimate_is_given_only_while_it_can_be_true() {
+    let line = |size: u64| {
+        progress_line(
+            size << 20,
+            PROGRESS_INTERVAL,
+            ExpectedSize::About(400 << 20),
+        )
+    };
+    assert!(
+        line(100).ends_with(&format!("about {} left", format_duration(30))),
+        "{}",
+        line(100)
+    );
+    assert!(line(500).ends_with("/s") && line(0).ends_with("/s"));
+}

@@ -1,0 +1,205 @@
+//! Tests of files in the repository: generated and cited pages, and what the pure folders import.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::decide::rules::all_rules;
+
+fn repository_path(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
+
+/// The first digit of a code, and what its family is about.
+pub const RULE_FAMILIES: &[(char, &str)] = &[
+    ('1', "Kubernetes: StatefulSets, pods, containers, nodes"),
+    ('2', "Galera"),
+    ('3', "Replication"),
+    ('4', "Storage"),
+    ('5', "Managers: the operator, labels"),
+    ('6', "Backups"),
+    ('7', "Operations: why a command does not start, or stops"),
+    ('8', "Operations on the primary and on replicas"),
+    ('9', "What could not be read"),
+];
+
+/// The text of `docs/findings.md`.
+fn catalog_markdown() -> String {
+    let mut page = String::from(
+        "<!-- Generated from src/decide/rules; a test fails when they differ. UPDATE_DOCS=1 cargo test rewrites it. -->\n\
+         # Findings\n\n\
+         `kubectl mariadb status` prints findings; `kubectl mariadb explain CODE` prints the same text as this page, offline.\n\
+         A code never changes its meaning, and has one severity:\n\n\
+         | severity | meaning |\n|---|---|\n\
+         | error | something is broken now, or data is at risk; `status` ends with exit code 3. If a command refuses because of it: 5 |\n\
+         | warning | the cluster works, but is less safe than it should be; the exit code is 3 only with `--fail-on warning` |\n\
+         | info | good to know |\n\n\
+         Findings `MDB9xx` say what could not be read. They never lead to exit code 3. If required information is missing, the exit\n\
+         code is 4, or 8 if a permission is missing; missing optional information does not change it.\n\n\
+         * **Galera**: split brain, a cluster with a zero UUID, members that run outside of the cluster, servers that wait for a member\n  \
+         that is gone, incomplete data directories, SST and IST in progress, flow control, the reach of gcache, forgotten bootstrap\n  \
+         switches\n\
+         * **Replication**: stopped and lagging replicas, errant transactions, several writable servers, a read-only primary, replicas of\n  \
+         the wrong server\n\
+         * **Both**: crash loops and their cause, dead nodes, full volumes, PVCs that are being deleted under a running pod, paused\n  \
+         rollouts, wrong passwords\n",
+    );
+
+    for (digit, name) in RULE_FAMILIES {
+        page.push_str(&format!("\n## {digit}xx {name}\n"));
+        for rule in all_rules()
+            .iter()
+            .filter(|rule| rule.code[3..].starts_with(*digit))
+        {
+            let severity = rule.severity.name();
+            page.push_str(&format!(
+                "\n### {} {}\n\n*{severity}*\n\n{}\n",
+                rule.code, rule.title, rule.explanation
+            ));
+        }
+    }
+
+    page
+}
+
+#[test]
+fn the_page_of_findings_is_the_catalog() {
+    let path = repository_path("docs/findings.md");
+    let page = catalog_markdown();
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        fs::write(&path, &page).expect("docs/findings.md can be written");
+    }
+
+    let written = fs::read_to_string(&path).unwrap_or_default();
+    assert!(
+        written == page,
+        "docs/findings.md is not up to date: run UPDATE_DOCS=1 cargo test --lib files"
+    );
+}
+
+/// What `model/` and `decide/` must not use: the clock, the network, the disk, the environment, the
+/// terminal, and the layers above.
+const IMPURE_WORDS: &[&str] = &[
+    "kube::",
+    "k8s_openapi",
+    "tokio",
+    "hyper",
+    "std::env",
+    "std::fs",
+    "std::net",
+    "std::process",
+    "std::io",
+    "std::thread",
+    "Instant",
+    "SystemTime",
+    "Timestamp::now",
+    "Zoned::now",
+    "println!",
+    "eprintln!",
+    "crate::api",
+    "crate::observe",
+    "crate::output",
+    "crate::commands",
+    "crate::cli",
+    "crate::carry_out",
+];
+
+#[test]
+fn model_and_decide_are_pure() {
+    let mut sources = Vec::new();
+    for folder in ["src/model", "src/decide"] {
+        collect_source_files(&repository_path(folder), &mut sources);
+    }
+    assert!(sources.len() > 20, "the folders were found: {sources:?}");
+
+    for path in sources {
+        let text = fs::read_to_string(&path).expect("a source file can be read");
+        for (number, line) in text
+            .lines()
+            .enumerate()
+            .filter(|(_, line)| !line.trim_start().starts_with("//"))
+        {
+            for word in IMPURE_WORDS {
+                assert!(
+                    !line.contains(word),
+                    "{}:{} uses {word}",
+                    path.display(),
+                    number + 1
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn operations_ask_one_module_about_the_manager() {
+    let mut sources = Vec::new();
+    for folder in ["src/decide/operation", "src/decide/volumes"] {
+        collect_source_files(&repository_path(folder), &mut sources);
+    }
+    sources.retain(|path| {
+        !path.ends_with("tests.rs") && fs::read_to_string(path).unwrap().contains(".manager")
+    });
+
+    let (inside, outside): (Vec<_>, Vec<_>) = sources
+        .iter()
+        .partition(|path| path.starts_with(repository_path("src/decide/operation/manager")));
+    assert!(!inside.is_empty() && outside.is_empty(), "{outside:?}");
+}
+
+/// Collects the Rust files below `folder`, without those that only contain tests.
+fn collect_source_files(folder: &Path, into: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(folder).expect("a source folder can be read") {
+        let path = entry.expect("a folder entry can be read").path();
+        let name = path
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned())
+            .unwrap_or_default();
+        if path.is_dir() {
+            if name != "tests" && name != "testing" {
+                collect_source_files(&path, into);
+            }
+        } else if name.ends_with(".rs") && !name.ends_with("_tests.rs") {
+            into.push(path);
+        }
+    }
+}
+
+/// The safety rules that a line cites, as in `safety A1, B2`.
+fn cited_rules(line: &str) -> impl Iterator<Item = &str> {
+    let after = line.split("safety ").skip(1).flat_map(|text| {
+        text.split([',', ' ', ')', '.', ':', ';'])
+            .take_while(|word| is_rule_id(word) || word.is_empty())
+    });
+    after.filter(|word| !word.is_empty())
+}
+
+fn is_rule_id(word: &str) -> bool {
+    let mut letters = word.chars();
+    letters
+        .next()
+        .is_some_and(|first| ('A'..='G').contains(&first))
+        && letters.next().is_some_and(|second| second.is_ascii_digit())
+}
+
+#[test]
+fn every_cited_safety_rule_is_on_its_page() {
+    let page =
+        fs::read_to_string(repository_path("docs/safety-rules.md")).expect("the page can be read");
+    let mut sources = Vec::new();
+    collect_source_files(&repository_path("src"), &mut sources);
+
+    let mut rules = 0;
+    for path in sources {
+        let text = fs::read_to_string(&path).expect("a source file can be read");
+        for rule in text.lines().flat_map(cited_rules) {
+            rules += 1;
+            assert!(
+                page.contains(&format!("| {rule} |")),
+                "{} cites safety {rule}, which is not in docs/safety-rules.md",
+                path.display()
+            );
+        }
+    }
+
+    assert!(rules > 100, "only {rules} citations were found");
+}
