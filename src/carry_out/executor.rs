@@ -10,20 +10,21 @@ use crate::api::writes::{
     ChangeFailure, ObservedSpec, ResourceKind, create_object, delete_object, edit_spec, read_object,
 };
 use crate::api::{Api, PodRef};
+use crate::decide::helper::bootstrap_pod;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::helper::server_option::ServerOption;
 use crate::decide::helper::{GrastateChange, Helper, HelperBuilder, HelperKind, TrialResult};
-use crate::decide::operation::galera::bootstrap_pod;
-use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::{ActionResults, ImageTestResult};
 use crate::decide::operation::plan::memo::OriginalSpecForm;
-use crate::decide::operation::plan::stop_record::{BootstrapNode, StoppedGrastate};
+use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 use crate::process::Clock;

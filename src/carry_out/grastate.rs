@@ -8,7 +8,10 @@ use crate::api::Api;
 use crate::api::objects::get_stateful_set_json;
 use crate::decide::election::outside::assess_outside_for_elected;
 use crate::decide::election::{
-    Election, ElectionOutcome, NoElectionReason, elect_bootstrap_node, election_exit_code,
+    ElectionOutcome, NoElectionReason, elect_bootstrap_node, election_exit_code,
+};
+use crate::decide::grastate_report::{
+    GrastateReport, HelperState, HelpersNotCreated, PlannedHelper,
 };
 use crate::decide::helper::{
     Helper, HelperBuilder, HelperPlan, plan_inspections, plan_recoveries, unread_ordinals,
@@ -17,7 +20,6 @@ use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
 use crate::model::outside::OutsideVolume;
-use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::topology::Topology;
@@ -38,48 +40,6 @@ pub struct GrastateOptions<'a> {
     /// Whether to recover positions that the state files do not contain.
     pub should_recover: bool,
     pub mode: RunMode,
-}
-
-/// Everything that `galera grastate` has read and done.
-#[derive(Clone, Debug)]
-pub struct GrastateReport {
-    pub snapshot: Snapshot,
-    pub election: Election,
-    pub recovered: BTreeMap<Ordinal, RecoveredPosition>,
-    /// Ordinals whose files a helper pod read.
-    pub read_by_helper: BTreeSet<Ordinal>,
-    /// Helper pods that were planned, in order.
-    pub helpers: Vec<PlannedHelper>,
-    /// Why some of the planned helper pods were not created.
-    pub stop_reason: Option<HelpersNotCreated>,
-    /// Why positions were not recovered, although that was requested.
-    pub recovery_skip_reason: Option<String>,
-}
-
-#[derive(Clone, Debug)]
-pub struct PlannedHelper {
-    pub helper: Helper,
-    pub state: HelperState,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HelperState {
-    Planned,
-    /// The API server would accept the helper pod.
-    Accepted,
-    /// The API server would reject the helper pod, for this reason.
-    Denied(Why),
-    /// The helper pod has run, and its Job was removed.
-    Used,
-}
-
-/// Why planned helper pods were not created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HelpersNotCreated {
-    DryRun,
-    Denied,
-    Declined,
-    NoTerminal,
 }
 
 /// Reads every member and elects one to bootstrap. The caller owns `helpers`, and must remove the

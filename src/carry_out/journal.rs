@@ -10,11 +10,12 @@ use crate::api::objects::list_config_maps;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object,
 };
+use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::journal::{
-    FinishedOperation, Journal, LockHolder, Operation, Outcome,
+    FinishedOperation, GIVEN_UP_KEY, Journal, LockHolder, Operation, Outcome, journal_name,
 };
 use crate::decide::operation::lifecycle::task;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::LastBackup;
 use crate::model::journal_summary::JOURNAL_LABEL as LABEL;
@@ -26,15 +27,7 @@ const PART_KEYS: [&str; 3] = ["current", "stopped", "history"];
 /// `format` are of format 1 or 2: the second only has more kinds of operations. Fields with a
 /// default do not change the format; a change that an older version would misread does.
 const FORMAT_VERSION: u32 = 2;
-/// The ConfigMap key that keeps an operation that `--give-up` ended.
-pub const GIVEN_UP_KEY: &str = "givenUp";
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
-
-/// The name of the ConfigMap that holds the journal of a StatefulSet.
-#[must_use]
-pub fn journal_name(set: &str) -> String {
-    format!("kubectl-mariadb.{set}")
-}
 
 /// The journal of a cluster as it was last read, with everything that a compare-and-swap write
 /// requires.
@@ -50,14 +43,6 @@ pub struct JournalHandle<'a> {
     /// The operation before the last write, which may have ended it.
     previous_operation: Option<Operation>,
     last_written_at: (Instant, jiff::Timestamp),
-}
-
-/// Why the journal was not written.
-#[derive(Debug)]
-pub enum JournalWriteError {
-    /// Another client holds the journal, or has written it.
-    TakenOver(Option<LockHolder>),
-    Failed(Failure),
 }
 
 impl<'a> JournalHandle<'a> {

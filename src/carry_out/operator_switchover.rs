@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::api::PodRef;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
-use crate::decide::operation::manager::primary::{
+use crate::decide::operation::checks::operator_primary::{
     LOWERED_SEMI_SYNC_TIMEOUT_MS, semi_sync_timeout_to_lower,
 };
 use crate::model::names::Ordinal;

@@ -8,20 +8,22 @@ use crate::api::objects::{NamespaceScope, get_stateful_set_json, list_nodes};
 use crate::api::other_writers::read_other_writers;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::decide::goal::GoalEffect;
+use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::{Journal, Operation};
 use crate::decide::operation::lifecycle::preview::{
     OperationPreview, PreparedOperation, concurrent_eviction_note,
 };
 use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
+use crate::decide::operation::plan::Plan;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::GoalEffect;
-use crate::decide::operation::plan::procedure::PreflightQuery;
-use crate::decide::operation::plan::{Plan, Refusal};
-use crate::decide::operation::primary::switchover::failover::may_run_on_any_node_refusal;
-use crate::decide::operation::primary::switchover::scorecard;
+use crate::decide::operation::procedure::PreflightQuery;
 use crate::decide::operation::rolling::restart::refuse_overlapping_budgets;
+use crate::decide::operation::switchover::failover::may_run_on_any_node_refusal;
+use crate::decide::operation::switchover::scorecard;
+use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
 use crate::model::activity::Activity;
 use crate::model::fact::{Fact, Why};
@@ -32,7 +34,7 @@ use crate::observe::{ObserveOptions, add_binlog_starts, fact_within};
 use crate::process::Pace;
 
 use super::executor::StepExecutor;
-use super::journal::{JournalHandle, JournalWriteError};
+use super::journal::JournalHandle;
 use super::operation::check_cluster_for_goal;
 use super::replication_source::find_failed_logins;
 use super::sst_account;

@@ -8,13 +8,12 @@ use futures::future::{join_all, try_join_all};
 use crate::api::sql::connection::RESET_SQL_MODE;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::decide::operation::checks::expected_topology::responding_server;
 use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWait};
-use crate::decide::operation::primary::primary_move::logins::FailedReplicaLogin;
-use crate::decide::operation::primary::primary_move::{
-    inherited_semi_sync, single_pod_services, source_host_name,
-};
+use crate::decide::operation::primary_move::logins::FailedReplicaLogin;
+use crate::decide::operation::primary_move::{inherited_semi_sync, source_host_name};
+use crate::decide::primary_services::single_pod_services;
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica::IoThreadState;
 use crate::model::replica_login::LoginError;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::api::PodRef;
 use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
-use crate::decide::operation::primary::primary_move::routing::{
+use crate::decide::operation::primary_move::routing::{
     RoleLabelChange, pending_label_changes, pod_identity_labels,
 };
 use crate::model::kubernetes::RoleLabel;

@@ -7,8 +7,8 @@ use futures::future::join_all;
 
 use crate::api::script::{CLIENT_SHELL_FUNCTIONS, shell_quote};
 use crate::api::{Api, PodRef};
-use crate::decide::operation::checks::expected_topology::responding_server;
-use crate::decide::operation::primary::primary_move::logins::{FailedReplicaLogin, pod_host_names};
+use crate::decide::operation::primary_move::logins::{FailedReplicaLogin, pod_host_names};
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica_login::{LOGIN_STATEMENTS, LoginError, ReplicaLogin};
 use crate::model::replication_source::service_for_host;

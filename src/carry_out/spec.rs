@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::decide::operation::plan::action::{OrdinalRange, RolloutSettings};
+use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::plan::memo::OriginalSpecForm;
 use crate::model::operator::{OperatorControls, OperatorSpec};
+use crate::model::ordinal_range::OrdinalRange;
 
 /// The result of editing a spec. The error says in one sentence why the edit is impossible.
 pub type SpecEditResult = Result<(), String>;

@@ -7,8 +7,8 @@ use futures::future::join_all;
 
 use crate::api::script::{CLIENT_SHELL_FUNCTIONS, append_minified};
 use crate::api::{Api, PodRef};
-use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::rebuild::{donors_using_sst_account, sst_login_refusal};
+use crate::decide::refusal::Refusal;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 

@@ -1,12 +1,13 @@
 //! The `galera grastate` command.
 
 use crate::api::connect::connect;
-use crate::carry_out::grastate::{self, GrastateOptions, GrastateReport};
+use crate::carry_out::grastate::{self, GrastateOptions};
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::{Consent, RunMode};
 use crate::cli::CommandLine;
 use crate::cli::galera::GrastateArgs;
 use crate::cli::write::DryRun;
+use crate::decide::grastate_report::GrastateReport;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::observe::ObserveOptions;

@@ -8,7 +8,7 @@ use crate::api::secret::with_password_from_secret;
 use crate::cli::{CommandLine, VerifyDataArgs};
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::backup::is_database_name;
+use crate::model::database_name::is_database_name;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;

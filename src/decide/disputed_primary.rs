@@ -1,14 +1,14 @@
 //! What to tell the user when the evidence disagrees about which server is the primary.
 
+use crate::decide::refusal::Refusal;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, PrimaryEvidence, Topology, replication_ring};
 use crate::model::writer_service::{selected_pod, writer_services};
 
 use super::finding::{Finding, NextCommand};
-use super::operation::checks::expected_topology::responding_server;
-use super::operation::manager;
-use super::operation::plan::Refusal;
+use super::manager;
 use super::rules;
 
 /// The servers that may each be the primary. `None` if the evidence agrees, or shows a replication

@@ -3,11 +3,10 @@
 
 use crate::model::fact::Why;
 use crate::model::gtid::ErrantRange;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, PrimaryEvidence, Topology};
-
-use super::operation::checks::expected_topology::responding_server;
 
 /// The primary that a server is compared with. `None` if that server is the primary, or the primary
 /// is uncertain.

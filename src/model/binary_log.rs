@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::gtid::{Gtid, GtidList, GtidState};
@@ -98,6 +99,19 @@ impl fmt::Display for BinlogStart {
             .collect();
         write!(f, "begins after transaction {}", domains.join(", "))
     }
+}
+
+/// The result of copying the new binary logs once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CopiedLogs {
+    pub pod: String,
+    /// The names of the stored files that were written.
+    pub files: Vec<String>,
+    pub size_bytes: u64,
+    /// The stored logs contain everything that was committed before this time.
+    pub complete_until: Timestamp,
+    /// Whether the logs were decrypted: the server encrypts them, but the copies are not encrypted.
+    pub was_decrypted: bool,
 }
 
 #[cfg(test)]

@@ -134,5 +134,13 @@ impl From<Version> for String {
     }
 }
 
+/// The version in the tag of an image; `None`: a digest, `latest`, or a series without a patch
+/// level.
+#[must_use]
+pub fn version_from_image_tag(image: &str) -> Option<Version> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    tag.parse().ok()
+}
+
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use crate::api::Api;
 use crate::api::neighbours::list_neighbours;
 use crate::api::objects::NamespaceScope;
-use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::failure::Failure;
 use crate::model::names::{Ordinal, Target};
 use crate::model::outside::{NamespaceObjects, OtherStatefulSet, OutsideMembers};

@@ -6,8 +6,8 @@ use serde::Serialize;
 use super::CommandOutput;
 use super::style::TextStyle;
 use super::styled::StyledText;
-use crate::carry_out::backup::logs::CopiedLogs;
 use crate::failure::Exit;
+use crate::model::binary_log::CopiedLogs;
 
 /// The binary logs that were copied beside a backup.
 #[derive(Debug, Serialize)]

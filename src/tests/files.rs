@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::decide::rules::all_rules;
 
-fn repository_path(path: &str) -> PathBuf {
+pub(super) fn repository_path(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
@@ -133,7 +133,11 @@ fn model_and_decide_are_pure() {
 #[test]
 fn operations_ask_one_module_about_the_manager() {
     let mut sources = Vec::new();
-    for folder in ["src/decide/operation", "src/decide/volumes"] {
+    for folder in [
+        "src/decide/manager",
+        "src/decide/operation",
+        "src/decide/volumes",
+    ] {
         collect_source_files(&repository_path(folder), &mut sources);
     }
     sources.retain(|path| {
@@ -142,12 +146,12 @@ fn operations_ask_one_module_about_the_manager() {
 
     let (inside, outside): (Vec<_>, Vec<_>) = sources
         .iter()
-        .partition(|path| path.starts_with(repository_path("src/decide/operation/manager")));
+        .partition(|path| path.starts_with(repository_path("src/decide/manager")));
     assert!(!inside.is_empty() && outside.is_empty(), "{outside:?}");
 }
 
 /// Collects the Rust files below `folder`, without those that only contain tests.
-fn collect_source_files(folder: &Path, into: &mut Vec<PathBuf>) {
+pub(super) fn collect_source_files(folder: &Path, into: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("a source folder can be read") {
         let path = entry.expect("a folder entry can be read").path();
         let name = path

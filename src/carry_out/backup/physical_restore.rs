@@ -22,7 +22,7 @@ use crate::decide::helper::{
     BACKUPS_MOUNT_PATH, HELPER_LABEL, Helper, HelperKind, TemporaryServerVolume, clone_claim_spec,
     exclusive_mount_conflict, parse_server_version, requested_claim_size,
 };
-use crate::decide::operation::restore::physical::files::{
+use crate::decide::operation::plan::physical_restore::{
     PhysicalRestoreAction, RESTORE_LABEL, RestorePoint, RestoreVolumes,
 };
 use crate::model::backup::place::{BackupLocation, PvcPath};

@@ -12,14 +12,16 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::goal::Goal;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::manager::is_operator_unreadable;
+use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::manager::settings;
 use crate::decide::operation::plan::action::RequiredChecks;
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::primary::primary_move::needs_binlog_start;
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::primary_move::needs_binlog_start;
+use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
@@ -32,53 +34,6 @@ use super::journal::JournalHandle;
 use super::server::READ_ONLY_DELAY;
 use loop_state::{CheckConclusion, OperationLoopState};
 use steps::{MAX_STEP_ATTEMPTS, end_for_journal_error, record_step_start, release_lock};
-
-/// A progress report from a running operation.
-pub enum OperationEvent<'a> {
-    /// A step begins. It is step `number` of `total`.
-    StepStarted {
-        number: usize,
-        total: usize,
-        step: &'a Step,
-    },
-    Waiting {
-        why: &'a str,
-    },
-    /// A write has failed for this reason, and is tried again.
-    Retrying {
-        why: &'a str,
-    },
-    /// A request to stop was received. It takes effect after the current step.
-    StopRequested,
-}
-
-/// How the operation loop ended.
-pub enum OperationEnd {
-    Done {
-        snapshot: Box<Snapshot>,
-        /// Additional messages for the user.
-        remarks: Vec<String>,
-    },
-    /// The operation stopped between two steps, on request.
-    Stopped {
-        after_step: Option<String>,
-    },
-    /// One member is bootstrapped. No Service sends clients to it until the user has checked its
-    /// data and resumes the operation.
-    PausedForDataCheck {
-        bootstrap_node: Ordinal,
-        /// The name of the container that runs the bootstrap node's server.
-        container: String,
-    },
-    Refused(Refusal),
-    /// The remaining steps are not the ones that were confirmed.
-    PlanChanged(Plan),
-    TimedOut {
-        waiting_for: String,
-    },
-    TakenOver,
-    Failed(Failure),
-}
 
 /// Runs the operation loop for one cluster.
 pub struct OperationRunner<'a> {
@@ -640,7 +595,7 @@ impl OperationRunner<'_> {
             else {
                 break;
             };
-            if settings::is_operator_unreadable(&next_snapshot) {
+            if is_operator_unreadable(&next_snapshot) {
                 break;
             }
             snapshot = next_snapshot;

@@ -5,11 +5,12 @@ use std::time::Instant;
 use futures::future::join_all;
 
 use crate::carry_out::journal::JournalHandle;
+use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::plan::Plan;
 use crate::model::snapshot::Snapshot;
 
+use super::OperationRunner;
 use super::loop_state::OperationLoopState;
-use super::{OperationEnd, OperationEvent, OperationRunner};
 
 impl OperationRunner<'_> {
     /// Carries out the first `count` steps of the plan in parallel. If some fail, the first failure

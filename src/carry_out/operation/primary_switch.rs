@@ -1,7 +1,7 @@
 //! Minimizes the time during which no client can write in a switchover or failover. From the moment
 //! the old primary becomes read-only, or its pod is deleted, until the new one is promoted, the
 //! cluster is not checked and only connections that are already open are used. The changes are the
-//! same as in [`crate::decide::operation::primary::primary_move`], so its steps can continue
+//! same as in [`crate::decide::operation::primary_move`], so its steps can continue
 //! wherever this code stops.
 
 use std::collections::BTreeMap;
@@ -20,22 +20,23 @@ use crate::carry_out::replication_source::{
     ChangeSourceStatements, LoginCheck, promotion_statements,
 };
 use crate::carry_out::server::{READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection};
-use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWait};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
-use crate::decide::operation::primary::switchover::failover::transactions_beyond;
+use crate::decide::operation::switchover::failover::transactions_beyond;
 use crate::model::gtid::GtidList;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica::ReplicationChannel;
 use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 use crate::observe::activity::describe_long_statements;
 
+use super::OperationRunner;
 use super::steps::{end_for_journal_error, record_step_start};
-use super::{OperationEnd, OperationEvent, OperationRunner};
 
 /// How long the other servers may take to apply the remaining transactions, and to connect to the
 /// new primary.

@@ -9,7 +9,10 @@ use crate::api::sql::connection::LOCK_WAIT_TIMEOUT_PREFIX;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::helper::HelperRunner;
-use crate::carry_out::journal::{JournalHandle, JournalWriteError};
+use crate::carry_out::journal::JournalHandle;
+use crate::decide::operation::lifecycle::events::{
+    JournalWriteError, OperationEnd, OperationEvent,
+};
 use crate::decide::operation::lifecycle::journal::{Journal, Outcome};
 use crate::decide::operation::plan::action::{Action, RequiredChecks};
 use crate::decide::operation::plan::action_results::ActionResults;
@@ -18,8 +21,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
+use super::OperationRunner;
 use super::loop_state::OperationLoopState;
-use super::{OperationEnd, OperationEvent, OperationRunner};
 
 /// The maximum number of attempts for a step that fails. The cluster is checked before each
 /// attempt.

@@ -16,7 +16,7 @@ use crate::carry_out::prepare::unknown_fact_failure;
 use crate::carry_out::{Consent, RunMode};
 use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::missing_facts;
-use crate::decide::volumes::list::{ClaimEntry, NamespaceVolumes, list_claims};
+use crate::decide::volumes::list::{ClaimEntry, NamespaceVolumes, VolumeInventory, list_claims};
 use crate::decide::volumes::prune::find_leftovers;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
@@ -36,20 +36,6 @@ pub struct VolumeLister<'a> {
     pub depth: ObserveOptions,
     pub mode: RunMode,
     pub helpers: &'a HelperRunner<'a>,
-}
-
-/// The result of `pvc list`.
-pub struct VolumeInventory {
-    pub taken_at: jiff::Timestamp,
-    /// The namespace that was listed; `None` for all namespaces.
-    pub namespace: Option<String>,
-    /// The PVCs, sorted by namespace, cluster and ordinal.
-    pub entries: Vec<ClaimEntry>,
-    /// Why volumes were not read, although that was requested.
-    pub skip_reasons: Vec<String>,
-    /// Optional facts that are unknown, and why.
-    pub unknown_facts: Vec<(&'static str, Why)>,
-    pub exit: Exit,
 }
 
 impl VolumeLister<'_> {

@@ -11,15 +11,16 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::carry_out::journal::JournalHandle;
-use crate::carry_out::operation::{OperationEnd, OperationEvent, OperationRunner, check_cluster};
+use crate::carry_out::operation::{OperationRunner, check_cluster};
 use crate::cli::CommandLine;
 use crate::cli::write::ChangeFlags;
 use crate::commands::backup::save_errant;
 use crate::commands::cluster::select_target_to_change;
+use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::Plan;
-use crate::decide::operation::primary::switchover::outcome::describe_writable_servers;
+use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
@@ -220,7 +221,7 @@ pub async fn run_confirmed_operation(
                     .current_or_last_operation()
                     .is_some_and(|operation| operation.goal.plans_after_reading_volumes()) =>
             {
-                let messages = &messages.with_task_from_journal(held);
+                let messages = &messages.with_task_of(held.current_or_last_operation());
                 if let Some(output) = confirm_plan(context, messages, &plan).await.transpose() {
                     held.abort_if_yielding().await;
                     if output.is_err() || messages.goal.is_preemptible() {
@@ -275,7 +276,7 @@ pub async fn run_confirmed_operation(
     }
 
     if let Some(output) = messages
-        .with_task_from_journal(held)
+        .with_task_of(held.current_or_last_operation())
         .end_volumes_output(&end)
         .filter(|_| !operation.is_aborting)
     {

@@ -11,7 +11,7 @@ use crate::cli::write::DryRun;
 use crate::decide::operation::lifecycle::give_up::plan_manual_completion;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
-use crate::decide::operation::primary::switchover::outcome::describe_writable_servers;
+use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;

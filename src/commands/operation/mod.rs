@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
 use crate::api::other_writers::read_other_writers;
-use crate::carry_out::journal::{JournalHandle, JournalWriteError, list_operation_journals};
+use crate::carry_out::journal::{JournalHandle, list_operation_journals};
 use crate::carry_out::operation::check_cluster_for_goal;
 use crate::carry_out::prepare::{
     read_stateful_set_json, unknown_fact_failure, wait_for_stale_heartbeat,
@@ -19,14 +19,15 @@ use crate::cli::CommandLine;
 use crate::cli::operation::{OperationVerb, ResumeArgs, TargetArgs};
 use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
+use crate::decide::goal::Goal;
+use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
 use crate::decide::operation::lifecycle::resumption::{
     lock_held_refusal, unfinished_operation_refusal,
 };
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::primary::switchover::outcome::describe_writable_servers;
 use crate::decide::operation::rolling::upgrade::UpgradeRequest;
+use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::decide::volumes::prune::autoscaler_refusal;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;

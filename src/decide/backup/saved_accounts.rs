@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::model::backup::catalog::{Grantee, GranteeRelation, QualifiedName};
-use crate::model::backup::is_builtin_database;
+use crate::model::database_name::is_builtin_database;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 

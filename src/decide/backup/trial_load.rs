@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::backup::catalog::QualifiedName;
-use crate::model::backup::{is_builtin_database, is_database_name};
+use crate::model::database_name::{is_builtin_database, is_database_name};
 use crate::model::dump::inventory::SYSTEM_TABLES;
 use crate::model::dump::meaning::{
     AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::decide::exit::{ServerAvailability, server_availability};
-use crate::decide::operation::checks::gates::galera_state_of;
 use crate::model::disk::Disk;
 use crate::model::galera::GaleraComponents;
 use crate::model::gvwstate::is_same_server;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
 use crate::model::outside::{OtherStatefulSet, OutsideRecord, OutsideVolume};
 use crate::model::snapshot::Snapshot;

@@ -2,6 +2,7 @@
 //! for members, and they always terminate (safety C1, C2, C4).
 
 mod backups;
+pub mod bootstrap_pod;
 mod containers;
 mod host_name;
 mod manifest;

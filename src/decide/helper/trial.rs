@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::decide::operation::galera::bootstrap_pod;
+use crate::decide::helper::bootstrap_pod;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 

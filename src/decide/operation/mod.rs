@@ -6,38 +6,53 @@
 //! first of the plan, and is complete when it no longer is. Resuming an operation simply means
 //! deciding again.
 //!
+//! # The folders
+//!
+//! A folder imports only those that come before it:
+//!
+//! 1. [`plan`], [`operator_settings`], [`checks`], [`primary_move`] and [`procedure`] are what the
+//!    operations are made of.
+//! 2. [`galera`], [`pvc`], [`switchover`], [`rolling`], [`scale`], [`rebuild`], [`restore`] and
+//!    [`operator`] are the operations.
+//! 3. [`lifecycle`] begins, records, resumes and ends any of them.
+//!
 //! # How to add an operation
 //!
-//! Write a module beside [`expand`], with a function like `begin_expand` and a type that implements
-//! [`plan::procedure::Procedure`]. The function runs on the first check, before the user is asked.
-//! It refuses, or returns the facts that the cluster will not show later. The procedure decides
-//! before every step, in any state that a killed command can leave behind. It must not act on a
-//! range that another client wrote ([`checks::gates::check_external_changes`]), and asks
-//! [`manager`] what mariadb-operator does differently.
+//! Write a module like [`pvc::expand`], with a function like `begin_expand` and a type that
+//! implements [`procedure::Procedure`]. The function runs on the first check, before the user is
+//! asked. It refuses, or returns the facts that the cluster will not show later. The procedure
+//! decides before every step, in any state that a killed command can leave behind. It must not act
+//! on a range that another client wrote ([`checks::gates::check_external_changes`]), and asks
+//! [`super::manager`] what mariadb-operator does differently.
 //!
-//! Register the operation in six files: this one, [`goal`], [`intent`] (what the user requests),
-//! [`task`] (what the journal stores), `cli::operation` and `commands::operation::begin`. Its
-//! examples belong in `cli::manual`, and the tests that interrupt it in `tests/operations`.
+//! Register the operation in [`super::goal`], [`lifecycle::intent`] (what the user requests),
+//! [`lifecycle::task`] (what the journal stores), `cli::operation` and
+//! `commands::operation::begin`. Its examples belong in `cli::manual`, and the tests that interrupt
+//! it in `tests/operations`.
 //!
 //! Each step has one [`plan::action::Action`]: a single change that is either made or not, or a
 //! read by helper pods. A new kind of change needs a variant there, its
-//! [`plan::action::ActionProperties`], and an arm in `carry_out::act`. A step has the same `id` in
-//! every plan. Mark the irreversible step with [`plan::Step::into_irreversible`].
+//! [`plan::action::ActionProperties`], and an arm in `carry_out::executor`. A step has the same
+//! `id` in every plan. Mark the irreversible step with [`plan::Step::into_irreversible`].
 //!
-//! [`bootstrap_sequence`] leads from a stopped cluster with a known bootstrap node to the running
-//! cluster. [`undo`] reverts changes of the range and of `whenScaled`, the last one first.
+//! [`galera::bootstrap_sequence`] leads from a stopped cluster with a known bootstrap node to the
+//! running cluster. [`procedure::undo`] reverts changes of the range and of `whenScaled`, the last
+//! one first.
 
 pub mod checks;
 pub mod galera;
 pub mod lifecycle;
-pub mod manager;
+pub mod operator;
+pub mod operator_settings;
 pub mod plan;
-pub mod primary;
+pub mod primary_move;
+pub mod procedure;
 pub mod pvc;
 pub mod rebuild;
 pub mod restore;
 pub mod rolling;
 pub mod scale;
+pub mod switchover;
 
 #[cfg(test)]
 pub mod testing;
@@ -47,10 +62,9 @@ mod tests;
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
+use super::goal::Goal;
 use lifecycle::task::Task;
-use manager::settings;
 use plan::Decision;
-use plan::goal::Goal;
 use plan::memo::Memo;
 
 /// Decides what an operation does next, including the steps that suspend and resume
@@ -65,9 +79,10 @@ pub fn decide_operation(
     snapshot: &Snapshot,
     memo: &Memo,
 ) -> Result<Decision, Why> {
-    let decision = settings::suspend_operator_first(snapshot, memo, task.decide(snapshot, memo)?);
+    let decision =
+        operator_settings::suspend_operator_first(snapshot, memo, task.decide(snapshot, memo)?);
     Ok(if goal.resumes_operator() {
-        settings::resume_operator_last(snapshot, memo, decision)
+        operator_settings::resume_operator_last(snapshot, memo, decision)
     } else {
         decision
     })

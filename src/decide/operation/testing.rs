@@ -2,6 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use crate::decide::refusal::Refusal;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::OtherControllers;
@@ -13,17 +14,17 @@ use super::lifecycle::intent::Intent;
 use super::lifecycle::journal::Operation;
 use super::lifecycle::task::Task;
 use super::plan::begin_decision::BeginDecision;
-use super::plan::goal::Goal;
 use super::plan::memo::{BootstrapChoice, Memo};
-use super::plan::{Decision, Plan, Refusal};
-use super::primary::switchover::failover;
-use super::primary::switchover::{Switchover, SwitchoverRequest};
+use super::plan::{Decision, Plan};
 use super::rebuild::GaleraRebuild;
 use super::rebuild::replica::RebuildReplica;
 use super::restore::in_place::InPlaceRestore;
 use super::rolling::upgrade;
 use super::scale::Scale;
+use super::switchover::failover;
+use super::switchover::{Switchover, SwitchoverRequest};
 use super::{rebuild, scale};
+use crate::decide::goal::Goal;
 
 /// A StatefulSet that no other controller changes.
 pub const NO_OTHER_CONTROLLERS: OtherControllers = OtherControllers {

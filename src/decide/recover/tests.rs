@@ -3,11 +3,11 @@
 use uuid::Uuid;
 
 use crate::decide::election::ElectionOutcome;
+use crate::decide::goal::Goal;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::Decision;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::{BootstrapChoice, Memo};
 use crate::decide::rules::{galera as rule, kubernetes};
 use crate::decide::verdict::tests::galera::{

@@ -7,9 +7,9 @@ mod operation;
 mod pods;
 mod replication;
 
+use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, start, storage};
-use crate::decide::volumes::data_claim_template;
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 

@@ -28,7 +28,6 @@ use super::rules;
 
 use context::{VerdictContext, join_with_and};
 
-pub(in crate::decide) use kubernetes::format_age;
 pub use missing_statefulset::verdict_without_statefulset;
 pub(in crate::decide) use replication::gtids::transactions_lost_by_primary as lost_by_primary;
 

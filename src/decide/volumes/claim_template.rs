@@ -3,11 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::NextCommand;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
-
-use super::data_claim_template;
 
 /// An entry of `spec.volumeClaimTemplates`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,8 @@
 //! Decides whether the volumes of a cluster can be expanded, and which of them need it.
 
-use crate::decide::operation::manager::refusals;
-use crate::decide::operation::plan::Refusal;
+use crate::decide::data_volume::{data_claim_template, named_data_claim};
+use crate::decide::manager::refusals;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
 use crate::model::fact::{Fact, Why};
@@ -9,8 +10,6 @@ use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
 use crate::model::volumes::{PvcDetails, StorageClass};
-
-use super::{data_claim_template, named_data_claim};
 
 /// What `pvc expand` has to do.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use crate::decide::data_volume::{data_claim_template, data_volume_name};
+use crate::failure::Exit;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
@@ -16,7 +18,6 @@ use super::prune::{
     LeftoverDecision, LeftoverVolumes, SurvivingData, decide_leftover, find_isolated_leftover,
     find_leftovers, surviving_data,
 };
-use super::{data_claim_template, data_volume_name};
 
 /// Everything that was read about the PVCs of one namespace.
 pub struct NamespaceVolumes<'a> {
@@ -357,4 +358,18 @@ fn data_position(member: Option<&Member>, files: Option<&Fact<Disk>>) -> VolumeP
         Ok(StoredData::Unknown(why)) => VolumePosition::Unknown(Why::Failed(why)),
         Err(why) => VolumePosition::Unknown(why.clone()),
     }
+}
+
+/// The result of `pvc list`.
+pub struct VolumeInventory {
+    pub taken_at: jiff::Timestamp,
+    /// The namespace that was listed; `None` for all namespaces.
+    pub namespace: Option<String>,
+    /// The PVCs, sorted by namespace, cluster and ordinal.
+    pub entries: Vec<ClaimEntry>,
+    /// Why volumes were not read, although that was requested.
+    pub skip_reasons: Vec<String>,
+    /// Optional facts that are unknown, and why.
+    pub unknown_facts: Vec<(&'static str, Why)>,
+    pub exit: Exit,
 }

@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::decide::component::verify_component_allowing_arbitrator;
+use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::Severity;
-use crate::decide::operation::checks::gates::verify_component_allowing_arbitrator;
-use crate::decide::operation::manager::refusals;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{LossToken, Refusal};
+use crate::decide::loss_token::LossToken;
+use crate::decide::manager::refusals;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, MEMBERS_UNHEALTHY};
 use crate::decide::stability::compare_checks;
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::verdict::compute_verdict;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
@@ -22,7 +24,6 @@ use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
 use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
-use super::data_claim_template;
 use super::logs::BinlogHistory;
 
 /// The volumes of an ordinal that the StatefulSet no longer has.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::operation::plan::LossToken;
+use crate::decide::loss_token::LossToken;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::volumes::PvcDetails;

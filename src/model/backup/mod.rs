@@ -9,13 +9,12 @@ use std::fmt::Display;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::model::database_name::is_database_name;
+
 use super::position::GaleraPosition;
 
 /// The newest format of backup descriptions that this version can read.
 const NEWEST_DESCRIPTION_FORMAT: u32 = 3;
-
-/// The databases that every server has, and that hold no user data.
-const BUILTIN_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 
 /// How a backup is made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -292,25 +291,6 @@ pub struct LastBackup {
     /// The backup's description, without its list of databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<BackupDescription>>,
-}
-
-/// The name prefix of the temporary databases in which a restore works.
-pub const SCRATCH_DATABASE_PREFIX: &str = "kubectl_mariadb_";
-
-/// Whether a database belongs to the server, and not to users.
-#[must_use]
-pub fn is_builtin_database(database: &str) -> bool {
-    BUILTIN_DATABASES
-        .iter()
-        .any(|builtin| builtin.eq_ignore_ascii_case(database))
-}
-
-/// Whether a schema name that a server reports can be a real database. The server adds a prefix to
-/// the name of a folder that it cannot have created, such as `lost+found`, and rejects that name in
-/// statements.
-#[must_use]
-pub fn is_database_name(schema: &str) -> bool {
-    !schema.starts_with("#mysql50#")
 }
 
 /// Parses the JSON description of a backup.

@@ -1,3 +1,5 @@
+use crate::model::database_name::is_builtin_database;
+
 use super::*;
 
 /// Descriptions that users have already stored must stay readable.

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::backup::{SCRATCH_DATABASE_PREFIX, is_builtin_database, is_database_name};
+use crate::model::database_name::{SCRATCH_DATABASE_PREFIX, is_builtin_database, is_database_name};
 
 use super::meaning::{
     Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,

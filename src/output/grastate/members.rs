@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::carry_out::grastate::GrastateReport;
 use crate::decide::election::{
     DirectoryTrust, ElectionCandidate, PositionSource, ReportedPosition,
 };
+use crate::decide::grastate_report::GrastateReport;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::names::Ordinal;
 use crate::output::status::UnknownReason;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::carry_out::grastate::{GrastateReport, HelpersNotCreated};
 use crate::decide::election::outside::{OutsideConflict, assess_outside_for_elected};
 use crate::decide::election::{
     CandidateLoss, DirectoryTrust, Disqualification, ElectionCandidate, ElectionOutcome,
     NoElectionReason, OperatorChoice, PositionSource, election_exit_code,
 };
 use crate::decide::finding::{NextCommand, Rule};
+use crate::decide::grastate_report::{GrastateReport, HelpersNotCreated};
 use crate::decide::helper::HelperKind;
 use crate::decide::operation::galera::outside_members::recovery_arguments;
 use crate::decide::rules;

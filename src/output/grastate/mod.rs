@@ -9,10 +9,12 @@ mod tests;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::carry_out::grastate::{GrastateReport, HelperState, HelpersNotCreated, PlannedHelper};
 use crate::decide::election::outside::assess_outside_for_elected;
 use crate::decide::election::{self, ElectionOutcome, OperatorChoice};
 use crate::decide::finding::NextCommand;
+use crate::decide::grastate_report::{
+    GrastateReport, HelperState, HelpersNotCreated, PlannedHelper,
+};
 use crate::decide::helper::Helper;
 use crate::failure::Exit;
 use crate::model::fact::Why;

@@ -9,8 +9,8 @@ mod tests;
 
 use serde::Serialize;
 
-use crate::carry_out::operation::OperationEvent;
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::goal::Goal;
+use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::plan::{Plan, ServerScorecard, Step};
 use crate::failure::Exit;
 use crate::model::names::Target;

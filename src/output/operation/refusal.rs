@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::decide::operation::plan::Refusal;
+use crate::decide::refusal::Refusal;
 use crate::failure::Exit;
 use crate::model::names::Target;
 use crate::output::CommandOutput;

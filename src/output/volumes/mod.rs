@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::carry_out::volumes::list::VolumeInventory;
 use crate::decide::helper::Helper;
-use crate::decide::volumes::list::{ClaimEntry, VolumePosition, VolumeVerdict};
+use crate::decide::volumes::list::{ClaimEntry, VolumeInventory, VolumePosition, VolumeVerdict};
 use crate::decide::volumes::ownership::OwnershipEvidence;
 use crate::failure::Exit;
 use crate::model::fact::Why;

@@ -1,29 +1,15 @@
 //! Copies the new binary logs of a cluster beside a backup.
 
-use jiff::Timestamp;
-
 use crate::api::{Api, PodRef};
 use crate::decide::backup::logs::{BinlogSource, LastStoredBinlog, StoredBinlogIndex};
 use crate::model::backup::BackupDescription;
+use crate::model::binary_log::CopiedLogs;
 use crate::model::log_summary::StoredLogName;
 use crate::model::snapshot::Snapshot;
 
 use super::reader::{BinlogFileError, summarize_log};
 use super::server::BinlogServer;
 use super::{BinlogError, StoredBinlogs};
-
-/// The result of copying the new binary logs once.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CopiedLogs {
-    pub pod: String,
-    /// The names of the stored files that were written.
-    pub files: Vec<String>,
-    pub size_bytes: u64,
-    /// The stored logs contain everything that was committed before this time.
-    pub complete_until: Timestamp,
-    /// Whether the logs were decrypted: the server encrypts them, but the copies are not encrypted.
-    pub was_decrypted: bool,
-}
 
 /// Copies the logs that are not stored yet, oldest first, and then records the time of the copy.
 ///

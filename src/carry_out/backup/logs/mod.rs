@@ -19,7 +19,7 @@ use crate::model::fact::Why;
 use super::storage::StorageError;
 
 pub use collection::{BinlogChanges, BinlogCollection};
-pub use copy::{CopiedLogs, copy_logs};
+pub use copy::copy_logs;
 pub use reader::BinlogFileError;
 pub use stored::StoredBinlogs;
 

@@ -11,7 +11,7 @@ use crate::carry_out::backup::BackupTask;
 use crate::carry_out::backup::reader::read_dump;
 use crate::carry_out::backup::storage::Storage as _;
 use crate::carry_out::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
-use crate::decide::operation::restore::staged::RestoreStepResult;
+use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::restore::saved::{SAVED_DUMP_HEADER, SavedDumpTranslator};
 use crate::decide::restore::swap::SwapRecord;
 use crate::model::backup::format::FileFormat;

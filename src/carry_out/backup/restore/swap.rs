@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
-use crate::decide::operation::restore::staged::{RestoreStep, RestoreStepResult};
+use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::restore::accounts::account_statements;
 use crate::decide::restore::programs::{ProgramScript, RestoreSide};
 use crate::decide::restore::survey::{ClusterSurvey, LiveDatabaseObjects};

@@ -10,24 +10,27 @@ use uuid::Uuid;
 use crate::decide::can_stop::{
     LeaveMode, PodContext, ReasonWeight, StopScope, ToleratedLoad, decide_stop,
 };
+use crate::decide::component::verify_component_allowing_arbitrator;
 use crate::decide::disputed_primary::dispute_refusal;
 use crate::decide::exit::database_container;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::stability::compare_checks;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ContainerState;
+use crate::model::member_lookup::{galera_state_of, responding_server};
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology, all_chains_end_in};
 
-use super::gates::{galera_state_of, pod_outside_range, verify_component_allowing_arbitrator};
-use super::writable_replicas::starts_writable;
-use crate::decide::operation::manager::primary::restore_semi_sync_timeout_step;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
-use crate::decide::operation::plan::{Refusal, Step};
-use crate::decide::operation::rolling::restarted_primary::read_only_replica_step;
+use super::gates::pod_outside_range;
+use super::writable_replicas::{read_only_replica_step, starts_writable};
+use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
 
 /// How long a pod may take to start and catch up: an SST copies all data.
 pub const POD_RETURN_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -386,11 +389,6 @@ pub fn make_writable_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
         description,
         Action::MakeWritable { ordinal: primary },
     )
-}
-
-/// The server of a member, if it responded.
-pub fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
-    snapshot.members.get(&ordinal)?.server.known().ok()
 }
 
 /// Checks that the member has a running pod and that its server responds.

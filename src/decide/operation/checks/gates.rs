@@ -1,42 +1,23 @@
-//! The conditions that must hold before the next step, and the time limits for waiting on them.
+//! The conditions that must hold before the next step.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
-
-use uuid::Uuid;
 
 use crate::decide::can_stop::{PodContext, ReasonWeight, StopReason, StopScope, decide_stop};
 use crate::decide::exit::missing_facts;
+use crate::decide::operation::plan::waiting::{CONTROLLER_TIMEOUT, wait_decision};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::galera::{GaleraComponents, OtherMemberKind};
-use crate::model::kubernetes::Pod;
+use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::{Pod, PodManagement};
 use crate::model::names::Ordinal;
-use crate::model::server::{GaleraState, Server};
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::server::Server;
 use crate::model::snapshot::{Member, Snapshot};
-use crate::model::wsrep::{ClusterStatus, LocalState};
 
-use crate::decide::operation::manager::settings;
-use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::operator_settings;
+use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Refusal};
-
-/// How long the controller may take to act on a change of the StatefulSet.
-pub const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a graceful shutdown may take: flushing a large buffer pool takes minutes.
-pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long the members may take to agree on the new membership after one has left.
-pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a member may take to start and join: an SST copies all data.
-pub const JOIN_TIMEOUT: Duration = Duration::from_secs(3600);
-
-/// The decision to wait for at most `limit`, for the reason `why`.
-pub fn wait_decision(why: impl Into<String>, limit: Duration) -> Decision {
-    Decision::Wait {
-        why: why.into(),
-        limit,
-    }
-}
 
 /// Checks that every required fact is known.
 ///
@@ -50,158 +31,6 @@ pub fn require_complete_snapshot(snapshot: &Snapshot) -> Result<(), Why> {
         (None, why) | (_, why @ Why::Forbidden(_)) => why,
         (Some(pod), why) => Why::Failed(format!("{pod}: {why}")),
     })
-}
-
-/// Checks that exactly `members` form the only primary component, with this state UUID, and that
-/// all are Synced. The members themselves are compared, not their number, because a second cluster
-/// is Primary and Synced too (safety A7).
-///
-/// # Errors
-/// What is missing, worded to follow "waiting: ".
-pub fn verify_component(
-    snapshot: &Snapshot,
-    members: &BTreeSet<Ordinal>,
-    state_uuid: Uuid,
-) -> Result<(), String> {
-    verify_component_allowing(snapshot, members, state_uuid, |_| false)
-}
-
-/// Like [`verify_component`], but the group may also contain an arbitrator, which votes and has no
-/// data.
-///
-/// # Errors
-/// What is missing, worded to follow "waiting: ".
-pub fn verify_component_allowing_arbitrator(
-    snapshot: &Snapshot,
-    members: &BTreeSet<Ordinal>,
-    state_uuid: Uuid,
-) -> Result<(), String> {
-    verify_component_allowing(snapshot, members, state_uuid, |kind| {
-        kind == OtherMemberKind::Arbitrator
-    })
-}
-
-/// Like [`verify_component`], but the group may also contain members outside of the StatefulSet.
-///
-/// # Errors
-/// What is missing, worded to follow "waiting: ".
-pub fn verify_component_allowing_outsiders(
-    snapshot: &Snapshot,
-    members: &BTreeSet<Ordinal>,
-    state_uuid: Uuid,
-) -> Result<(), String> {
-    verify_component_allowing(snapshot, members, state_uuid, |kind| {
-        matches!(
-            kind,
-            OtherMemberKind::Arbitrator | OtherMemberKind::External
-        )
-    })
-}
-
-fn verify_component_allowing(
-    snapshot: &Snapshot,
-    members: &BTreeSet<Ordinal>,
-    state_uuid: Uuid,
-    is_allowed: fn(OtherMemberKind) -> bool,
-) -> Result<(), String> {
-    for ordinal in members {
-        verify_member_synced(snapshot, *ordinal, state_uuid)?;
-    }
-
-    let groups = GaleraComponents::from_snapshot(snapshot);
-    let primaries: Vec<_> = groups.primary_components().collect();
-    let [component] = primaries[..] else {
-        return Err("the members do not see each other in one primary component yet".to_owned());
-    };
-
-    if let Some(other) = component
-        .other_members
-        .iter()
-        .find(|other| !is_allowed(other.kind))
-    {
-        return Err(match other.kind {
-            OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
-            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
-                format!(
-                    "the others still count {} as a member",
-                    snapshot.pod_name(ordinal)
-                )
-            }
-            OtherMemberKind::External => {
-                format!(
-                    "{} ({}) is in the group, and is not a pod of the StatefulSet",
-                    other.name, other.address
-                )
-            }
-        });
-    }
-
-    if component.ordinals == *members {
-        Ok(())
-    } else {
-        let names = |set: BTreeSet<&Ordinal>| {
-            set.into_iter()
-                .map(|ordinal| snapshot.pod_name(*ordinal))
-                .collect::<Vec<_>>()
-                .join(", ")
-        };
-        let unexpected = names(component.ordinals.difference(members).collect());
-        let missing = names(members.difference(&component.ordinals).collect());
-        Err(if unexpected.is_empty() {
-            format!("{missing} is not in the primary component")
-        } else {
-            format!("{unexpected} has not left yet")
-        })
-    }
-}
-
-/// Checks that one member is Synced in a primary component with this state UUID, and is neither
-/// desynced nor in a membership change.
-///
-/// # Errors
-/// What is missing, worded to follow "waiting: ".
-pub fn verify_member_synced(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
-    state_uuid: Uuid,
-) -> Result<(), String> {
-    let name = snapshot.pod_name(ordinal);
-    let member = snapshot
-        .members
-        .get(&ordinal)
-        .ok_or_else(|| format!("{name} has no pod yet"))?;
-    // The bootstrap pod's name differs from that of the member whose volume it uses.
-    let name = member.pod.as_ref().map_or(name, |pod| pod.name.clone());
-    let server = member
-        .server
-        .known()
-        .map_err(|why| format!("{name}: {why}"))?;
-    let galera = server
-        .galera
-        .as_ref()
-        .ok_or_else(|| format!("{name} runs without Galera"))?;
-
-    let status = &galera.status;
-    if status.cluster_status != ClusterStatus::Primary {
-        return Err(format!("{name} is in no primary component"));
-    }
-    if status.cluster_state_uuid != state_uuid || status.local_state_uuid != state_uuid {
-        return Err(format!(
-            "{name} has the state UUID {}, not {state_uuid}",
-            status.cluster_state_uuid
-        ));
-    }
-    if status.local_state != LocalState::Synced || !status.is_ready {
-        return Err(format!("{name} is {}", status.state_comment));
-    }
-    if status.evs_state.as_deref() != Some("OPERATIONAL") {
-        return Err(format!("{name} is negotiating the membership of the group"));
-    }
-    if galera.desync || status.desync_count.is_some_and(|count| count > 0) {
-        return Err(format!("{name} is desynced"));
-    }
-
-    Ok(())
 }
 
 /// The refusal if a restarted member has bootstrapped a cluster of its own instead of joining the
@@ -332,14 +161,6 @@ pub fn should_delete_pod(snapshot: &Snapshot, member: &Member) -> bool {
     })
 }
 
-/// What the server of one ordinal reports about Galera.
-pub fn galera_state_of(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&GaleraState> {
-    match &snapshot.members.get(&ordinal)?.server {
-        Fact::Known(server) => server.galera.as_ref(),
-        Fact::Unknown(_) => None,
-    }
-}
-
 /// The decision to wait if the controller has not acted on the last change yet: the pods may
 /// predate that change.
 pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
@@ -375,7 +196,7 @@ pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decisi
             current_range,
         )));
     }
-    if let Some(decision) = settings::check_settings_unchanged(snapshot, memo) {
+    if let Some(decision) = operator_settings::check_settings_unchanged(snapshot, memo) {
         return Some(decision);
     }
     if let Some(decision) = wait_for_controller(snapshot) {
@@ -431,6 +252,28 @@ fn changed_range_refusal(snapshot: &Snapshot, memo: &Memo, current_range: Ordina
         refusal
     };
     refusal.suggest_plugin(&format!("operation resume {name}"))
+}
+
+/// Why Kubernetes would create no new pod for the member: with `OrderedReady`, it creates none
+/// above a pod that is not Ready (safety B1).
+pub fn ordered_ready_blocker(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
+    let set = &snapshot.objects.stateful_set;
+    let is_ready = |ordinal: &Ordinal| {
+        let pod = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
+        pod.is_some_and(|pod| pod.is_ready && pod.deletion_timestamp.is_none())
+    };
+
+    let unready_below = set
+        .desired_ordinals()
+        .filter(|ordinal| *ordinal < member)
+        .find(|ordinal| !is_ready(ordinal))?;
+    let name = snapshot.pod_name(member);
+    let unready_below = snapshot.pod_name(unready_below);
+    (set.pod_management == PodManagement::OrderedReady)
+        .then(|| format!("{unready_below} is not Ready, and Kubernetes creates the pod {name} only after it (OrderedReady)"))
 }
 
 #[cfg(test)]

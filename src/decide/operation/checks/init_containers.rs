@@ -7,16 +7,17 @@
 use std::time::Duration;
 
 use crate::decide::helper::TrialResult;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::INIT_CONTAINER_BLOCKS;
 use crate::model::kubernetes::{ContainerState, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::log_message_suffix;
 
-use crate::decide::operation::manager;
+use crate::decide::manager;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step};
 
 /// How long an init container of the bootstrap pod may run before it counts as waiting for a
 /// member.

@@ -3,6 +3,8 @@
 pub mod expected_topology;
 pub mod gates;
 pub mod init_containers;
+pub mod member_volume;
+pub mod operator_primary;
 pub mod preflight;
 pub mod standby;
 pub mod writable_replicas;

@@ -1,5 +1,7 @@
 //! The common checks before an operation begins.
 
+use crate::decide::primary_services::single_pod_services;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::compute_verdict;
 use crate::model::fact::Why;
@@ -13,12 +15,10 @@ use crate::model::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::{Primary, Topology};
 
-use crate::decide::operation::manager;
-use crate::decide::operation::manager::refusals::owner_refusal;
-use crate::decide::operation::manager::rollout::is_rolling_out;
-use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::plan::goal::{Goal, GoalEffect};
-use crate::decide::operation::primary::primary_move;
+use crate::decide::goal::{Goal, GoalEffect};
+use crate::decide::manager;
+use crate::decide::manager::refusals::owner_refusal;
+use crate::decide::manager::rollout::is_rolling_out;
 
 /// A check lists the pods of all ordinals below this limit, whether or not they are in the
 /// StatefulSet's range. A pod above the limit that is still stopping would be missed.
@@ -138,7 +138,7 @@ fn refuse_reverted_selector(
         return None;
     }
 
-    let mut primary_services = primary_move::single_pod_services(snapshot).ok()?;
+    let mut primary_services = single_pod_services(snapshot).ok()?;
     if let Topology::Replication {
         primary: Primary::Pod(primary),
     } = Topology::from_snapshot(snapshot)

@@ -2,13 +2,13 @@
 //! from that of its source, and what replication writes during the restore would be lost.
 
 use crate::decide::finding::NextCommand;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::restore::STANDBY;
 use crate::model::replica::ReplicationChannel;
 use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::Refusal;
+use crate::decide::manager;
 
 /// The refusal to restore a standby. `None`: the cluster is not known to be one.
 pub fn standby_refusal(snapshot: &Snapshot) -> Option<Refusal> {

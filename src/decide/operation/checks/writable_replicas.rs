@@ -1,13 +1,16 @@
 //! Replicas whose own configuration leaves `read_only` off: after a restart they accept writes,
 //! whatever they did before.
 
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::expected_topology::{ExpectedTopology, responding_server};
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::Refusal;
+use super::expected_topology::ExpectedTopology;
+use crate::decide::manager;
 
 /// Whether a server is writable after a start. mariadb-operator makes its replicas read-only
 /// itself.
@@ -82,6 +85,37 @@ pub fn writable_replicas_note(snapshot: &Snapshot, topology: ExpectedTopology) -
              written on a replica.",
             pods.join(", ")
         )
+    })
+}
+
+/// The step that makes a restarted replica read-only, if a start script has made it writable
+/// against its own options.
+pub fn read_only_replica_step(
+    snapshot: &Snapshot,
+    topology: ExpectedTopology,
+    is_restarted: impl Fn(&Ordinal) -> bool,
+) -> Option<Step> {
+    let primary = topology
+        .primary()
+        .filter(|_| !manager::manager_sets_roles(snapshot))?;
+    responding_server(snapshot, primary).filter(|server| !server.read_only)?;
+    let ordinal = snapshot.members.keys().copied().find(|ordinal| {
+        *ordinal != primary
+            && is_restarted(ordinal)
+            && !starts_writable(snapshot, *ordinal)
+            && responding_server(snapshot, *ordinal)
+                .is_some_and(|server| !server.read_only && !server.channels.is_empty())
+    })?;
+
+    let pod = snapshot.pod_name(ordinal);
+    let step = Step::new(
+        format!("close {pod}"),
+        format!("make {pod} read-only: it is a replica, but has started writable"),
+        Action::MakeReadOnly { ordinal },
+    );
+    Some(Step {
+        skips_confirmation: true,
+        ..step
     })
 }
 

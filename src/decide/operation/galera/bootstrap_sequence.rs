@@ -8,32 +8,36 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::component::verify_component_allowing_outsiders;
 use crate::decide::helper::TrialResult;
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+};
 use crate::decide::recover::{RecoveryRoute, choose_recovery_route};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::decide::rules::operations as rules;
 use crate::model::galera::{GaleraComponents, OtherMemberKind};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ContainerState, Pod};
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::ClusterStatus;
 
-use super::bootstrap_pod::bootstrap_pod_name;
 use super::hold_traffic::pause_for_data_check_step;
 use super::recover::{grastates_at_start, steps_to_read_data_directories};
 use super::single_member::{self, is_single_member};
-use crate::decide::operation::checks::gates::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, galera_state_of, pod_outside_range,
-    verify_component_allowing_outsiders, wait_decision,
-};
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::checks::gates::pod_outside_range;
 use crate::decide::operation::checks::init_containers::decide_after_blocked_start;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::checks::member_volume;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::OperationSummary;
-use crate::decide::operation::plan::stop_record::{BootstrapNode, StoppedGrastate};
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::rebuild::volume;
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::procedure::OperationSummary;
+use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
 
 /// The bootstrap pod, if it exists.
 fn find_bootstrap_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
@@ -694,8 +698,8 @@ fn discard_given_up_data(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> 
         return Vec::new();
     }
 
-    let replacement = match volume::find_lost_claims(snapshot, ordinal) {
-        Ok(Ok(lost)) => volume::delete_lost_claims_steps(snapshot, ordinal, &lost).ok(),
+    let replacement = match member_volume::find_lost_claims(snapshot, ordinal) {
+        Ok(Ok(lost)) => member_volume::delete_lost_claims_steps(snapshot, ordinal, &lost).ok(),
         Ok(Err(_)) | Err(_) => None,
     };
     replacement.unwrap_or_else(|| {

@@ -8,15 +8,16 @@ use crate::decide::election::{
     CandidateLoss, DirectoryTrust, Disqualification, Election, ElectionCandidate,
     elect_bootstrap_node,
 };
+use crate::decide::loss_token::LossToken;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::plan::action::OrdinalRange;
 use crate::decide::operation::plan::memo::BootstrapChoice;
-use crate::decide::operation::plan::stop_record::BootstrapNode;
-use crate::decide::operation::plan::{LossToken, Refusal};
+use crate::decide::stop_record::BootstrapNode;
 
 /// The user's options for a recovery.
 #[derive(Clone, Debug, Default)]

@@ -2,16 +2,17 @@
 //! (safety A10). The pod is never Ready, and the other members find it through the Service in
 //! `spec.serviceName`, which publishes unready addresses.
 
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Service;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Refusal, Step};
 
 /// The refusal of `--hold-traffic` if clients could reach a pod that is not Ready, or if the other
 /// members could not find it.

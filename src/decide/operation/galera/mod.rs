@@ -1,6 +1,5 @@
 //! Operations that stop, start or recover a whole Galera cluster.
 
-pub mod bootstrap_pod;
 pub mod bootstrap_sequence;
 pub mod chosen_bootstrap_node;
 pub mod hold_traffic;

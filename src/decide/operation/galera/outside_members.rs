@@ -3,22 +3,24 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::data_volume::member_count_on_volumes;
 use crate::decide::election::outside::{
     BootstrapData, LastComponent, OutsideAssessment, OutsideConflict, OutsideConflictKind,
     assess_outside_members, is_in_primary_component,
 };
 use crate::decide::finding::NextCommand;
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::volumes::member_count_on_volumes;
 use crate::model::names::{Ordinal, Target};
 use crate::model::outside::{OtherStatefulSet, OutsideRecord};
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::checks::gates::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::operation::manager;
+use crate::decide::manager;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, LossToken, Refusal, Step};
+use crate::decide::operation::plan::{Decision, Step};
 
 /// The outside members in the last primary view of the servers that still respond.
 pub fn record_last_view(snapshot: &Snapshot) -> OutsideRecord {

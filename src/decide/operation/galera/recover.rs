@@ -15,11 +15,13 @@ use crate::decide::election::{
     DirectoryTrust, Disqualification, Election, ElectionCandidate, ElectionOutcome,
     NoElectionReason, ReportedPosition, elect_from_files,
 };
-use crate::decide::operation::manager;
+use crate::decide::manager;
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::recover::{
     RecoveryRoute, are_all_members_synced, choose_recovery_route, plan_grastate_changes,
     possibly_diverged_members,
 };
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::decide::rules::operations as rules;
 use crate::model::disk::Disk;
@@ -27,6 +29,7 @@ use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::bootstrap_sequence::{
@@ -41,19 +44,17 @@ use super::outside_members::OutsideMembersCheck;
 use super::recovery_obstacles::recovery_obstacle;
 use super::single_member::is_single_member;
 use super::{hold_traffic, outside_members, scaled_to_zero, trial_start};
-use crate::decide::operation::checks::gates::{
-    SHUTDOWN_TIMEOUT, check_external_changes, should_delete_pod, wait_decision,
-};
+use crate::decide::goal::Goal;
+use crate::decide::operation::checks::gates::{check_external_changes, should_delete_pod};
 use crate::decide::operation::checks::init_containers;
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
-use crate::decide::operation::manager::settings;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::operator_settings;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::{BootstrapChoice, Memo, RecoveryProgress};
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::{BootstrapNode, ClusterStopRecord};
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 pub fn begin_recovery(
     request: &RecoveryRequest,
@@ -66,7 +67,7 @@ pub fn begin_recovery(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let decision = match settings::begin_operator_recovery(snapshot, stop_record)
+    let decision = match operator_settings::begin_operator_recovery(snapshot, stop_record)
         .filter(|_| request.choice.is_none())
     {
         // The operator cannot be told to keep clients away.

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::disk::Disk;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::version::Version;
+use crate::model::version::{Version, version_from_image_tag};
 
 use super::outside_members::refuse_to_stop_pods;
-use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::rolling::upgrade::version_from_image_tag;
 
 /// The refusal of a recovery, based on the servers that respond and the data directories that were
 /// read.

@@ -1,23 +1,23 @@
 //! Recovers a Galera cluster whose StatefulSet was scaled to 0. There is no server to stop, and the
 //! number of members is no longer recorded.
 
+use crate::decide::data_volume::member_count_on_volumes;
+use crate::decide::operation::plan::waiting::SHUTDOWN_TIMEOUT;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
-use crate::decide::volumes::member_count_on_volumes;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::chosen_bootstrap_node::{RecoveryRequest, foreign_pod_refusal};
-use crate::decide::operation::checks::gates::SHUTDOWN_TIMEOUT;
+use crate::decide::manager;
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::plan::action::OrdinalRange;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::stop_record::ClusterStopRecord;
 
 /// Decides how the recovery of a StatefulSet at 0 replicas begins. `None`: `replicas` shows the
 /// number of members, so the normal recovery applies.

@@ -4,17 +4,18 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::component::verify_component_allowing_outsiders;
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::checks::gates::{
-    SHUTDOWN_TIMEOUT, galera_state_of, pod_outside_range, verify_component_allowing_outsiders,
-    wait_decision,
-};
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::checks::gates::pod_outside_range;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::stop_record::BootstrapNode;
 use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::stop_record::BootstrapNode;
 
 pub const fn is_single_member(memo: &Memo) -> bool {
     memo.original_range.replicas == 1

@@ -2,10 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::data_volume::member_count_on_volumes;
 use crate::decide::election::outside::{BootstrapData, LastComponent};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::volumes::member_count_on_volumes;
 use crate::model::fact::Why;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::bootstrap_sequence::{
@@ -15,16 +17,14 @@ use super::bootstrap_sequence::{
 use super::outside_members::OutsideMembersCheck;
 use super::single_member::is_single_member;
 use super::{outside_members, trial_start};
+use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::check_external_changes;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::{
-    BootstrapNode, ClusterStopRecord, StoppedGrastate,
-};
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord, StoppedGrastate};
 
 pub fn begin_start(
     snapshot: &Snapshot,

@@ -6,27 +6,33 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::component::verify_component;
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
 use super::single_member::is_single_member;
 use super::trial_start;
+use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::{
-    CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, check_external_changes, galera_state_of,
-    pod_outside_range, require_complete_snapshot, verify_component, wait_decision,
+    check_external_changes, pod_outside_range, require_complete_snapshot,
 };
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::{BootstrapNode, ClusterStopRecord};
-use crate::decide::operation::plan::undo::plan_revert;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::undo::plan_revert;
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 pub fn begin_stop(
     snapshot: &Snapshot,

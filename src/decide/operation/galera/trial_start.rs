@@ -2,14 +2,15 @@
 //! cluster can be bootstrapped afterwards.
 
 use crate::decide::helper::{TrialResult, exclusive_mount_conflict};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+use crate::decide::goal::Goal;
+use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Refusal, Step};
 
 /// The step that makes a trial start for `ordinal`. It also reads the files of `ordinals_to_read`,
 /// with the same kind of helper pods that must read them later. `None`: the trial was made already,

@@ -1,14 +1,15 @@
 //! Aborts an operation, as long as nothing irreversible was begun.
 
 use crate::decide::finding::NextCommand;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::journal::Operation;
-use crate::decide::operation::plan::action::OrdinalRange;
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::plan::undo::range_changes_to_revert;
-use crate::decide::operation::plan::{Decision, Refusal};
+use crate::decide::goal::Goal;
+use crate::decide::operation::plan::Decision;
+use crate::decide::operation::procedure::undo::range_changes_to_revert;
 
 /// Decides the next step of an abort, or refuses it if the operation is irreversible by now.
 #[must_use]

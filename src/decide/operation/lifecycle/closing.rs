@@ -2,15 +2,16 @@
 //! finishes its journal, so that it blocks neither mariadb-operator nor the next command.
 
 use crate::model::galera::GaleraComponents;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::journal::Operation;
-use crate::decide::operation::manager::settings;
+use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Step;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
-use crate::decide::operation::plan::procedure::OperationSummary;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::undo::step_to_restore_when_scaled;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::procedure::OperationSummary;
+use crate::decide::operation::procedure::undo::step_to_restore_when_scaled;
+use crate::decide::stop_record::ClusterStopRecord;
 
 impl Operation {
     /// The summary of the completed operation.
@@ -51,7 +52,7 @@ impl Operation {
             .is_some()
             && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
                 == memo.original_range
-            && settings::check_settings_unchanged(snapshot, memo).is_none();
+            && operator_settings::check_settings_unchanged(snapshot, memo).is_none();
 
         let should_close =
             has_no_work && serves_as_before && !self.is_aborting && !self.has_changed_nothing();
@@ -64,7 +65,7 @@ impl Operation {
     pub fn steps_to_restore_settings(&self, snapshot: &Snapshot) -> Vec<Step> {
         let mut steps = Vec::new();
         steps.extend(step_to_restore_when_scaled(snapshot, &self.started_steps));
-        steps.extend(settings::restore_operator_settings_step(
+        steps.extend(operator_settings::restore_operator_settings_step(
             snapshot, &self.memo,
         ));
         steps

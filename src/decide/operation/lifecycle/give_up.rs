@@ -7,22 +7,24 @@ use serde_json::json;
 
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::{GrastateChange, TrialResult};
+use crate::decide::manager::rollout::RolloutSettings;
 use crate::model::fact::Fact;
 use crate::model::galera::GaleraComponents;
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{Container, ContainerState, StatefulSet};
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
 
 use super::journal::{Journal, Operation};
 use super::task::Task;
+use crate::decide::goal::Goal;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::manager;
 use crate::decide::operation::checks::init_containers::requires_template_change;
-use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::galera::bootstrap_sequence::{joiner_range, max_joiner_count};
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::rebuild::replica::{RebuildReplica, has_parking_finalizer};
 
 /// The state in which a given-up operation leaves the cluster, and the commands that finish it
@@ -144,9 +146,8 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
         .iter()
         .find_map(|step| step.action.rollout_change())
     {
-        let partition =
-            crate::decide::operation::plan::action::RolloutSettings::from_snapshot(snapshot)
-                .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
+        let partition = RolloutSettings::from_snapshot(snapshot)
+            .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
         lines.push(describe_field(
             "image",
             set.layout.image.clone(),

@@ -1,5 +1,6 @@
 //! The operation that the user requests, and the decision whether it begins.
 
+use crate::decide::loss_token::LossToken;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::OtherControllers;
@@ -8,20 +9,20 @@ use crate::model::snapshot::Snapshot;
 
 use super::journal::Operation;
 use super::task::Task;
+use crate::decide::goal::Goal;
 use crate::decide::operation::checks::preflight::{self, PreflightRequest};
 use crate::decide::operation::galera::{chosen_bootstrap_node, recover, start, stop};
-use crate::decide::operation::manager::{self, settings, suspension};
-use crate::decide::operation::plan::LossToken;
+use crate::decide::operation::operator::suspension;
+use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::primary::switchover;
-use crate::decide::operation::primary::switchover::SwitchoverRequest;
-use crate::decide::operation::primary::switchover::failover;
 use crate::decide::operation::pvc::{expand, prune};
 use crate::decide::operation::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
 use crate::decide::operation::rolling::{restart, upgrade};
+use crate::decide::operation::switchover;
+use crate::decide::operation::switchover::SwitchoverRequest;
+use crate::decide::operation::switchover::failover;
 use crate::decide::operation::{rebuild, restore, scale};
+use crate::decide::stop_record::ClusterStopRecord;
 
 /// A command that begins an operation, with its arguments.
 #[derive(Clone, Debug)]
@@ -200,7 +201,7 @@ impl Intent {
         // Staging changes no setting that the operator would revert.
         let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
         Ok(if goal.suspends_operator() && !is_staged {
-            decision.map_memo(|memo| settings::with_operator_settings(snapshot, memo))
+            decision.map_memo(|memo| operator_settings::with_operator_settings(snapshot, memo))
         } else {
             decision
         })
@@ -237,7 +238,9 @@ impl Intent {
             },
             Self::Scale(request) => match scale::scale_request_refusal(request, snapshot) {
                 Some(refusal) => BeginDecision::Refuse(refusal),
-                None => match manager::scale::begin_operator_scale(request, snapshot)? {
+                None => match crate::decide::operation::operator::scale::begin_operator_scale(
+                    request, snapshot,
+                )? {
                     Some(decision) => decision.map(Task::OperatorScale),
                     None => scale::begin_scale(request, snapshot)?
                         .map(|scale| Task::Scale(Box::new(scale))),
@@ -260,7 +263,9 @@ impl Intent {
             }
             Self::ExpandPvcs(size) => expand::begin_expand(size, snapshot)?
                 .map(|procedure| Task::ExpandPvcs(Box::new(procedure))),
-            Self::LogicalRestore(request) => restore::begin_logical_restore(request, snapshot),
+            Self::LogicalRestore(request) => {
+                restore::begin_logical_restore(request, snapshot).map(Task::from)
+            }
         })
     }
 }

@@ -14,15 +14,15 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::task::Task;
+use crate::decide::goal::Goal;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
 use crate::decide::operation::plan::{Plan, StartedStep, Step};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
+use crate::decide::stop_record::ClusterStopRecord;
 
 /// The maximum number of finished operations in the history.
 pub const HISTORY_LIMIT: usize = 10;
@@ -549,4 +549,13 @@ impl Operation {
             _ => {}
         }
     }
+}
+
+/// The ConfigMap key that keeps an operation that `--give-up` ended.
+pub const GIVEN_UP_KEY: &str = "givenUp";
+
+/// The name of the ConfigMap that holds the journal of a StatefulSet.
+#[must_use]
+pub fn journal_name(set: &str) -> String {
+    format!("kubectl-mariadb.{set}")
 }

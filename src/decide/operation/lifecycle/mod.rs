@@ -2,6 +2,7 @@
 
 pub mod abort;
 pub mod closing;
+pub mod events;
 pub mod give_up;
 pub mod intent;
 pub mod journal;

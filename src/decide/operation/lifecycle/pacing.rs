@@ -4,17 +4,17 @@
 use std::time::Duration;
 
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::snapshot::Snapshot;
 
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
-use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::is_member_joining;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, RequiredChecks};
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::operation::primary::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 
 /// How many times reading a data directory is tried before the election treats it as unreadable.
 /// Each attempt may take a minute.

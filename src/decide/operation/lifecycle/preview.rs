@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::disruption::DisruptionBudget;
 use crate::model::fact::{Fact, Why};
@@ -13,12 +14,12 @@ use crate::model::snapshot::Snapshot;
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;
+use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::{Goal, GoalEffect};
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Refusal};
+use crate::decide::operation::plan::{Decision, Plan};
 
 /// What a new operation would do, before the user is asked and anything is changed.
 pub enum OperationPreview {

@@ -1,17 +1,18 @@
 //! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
 
 use crate::decide::helper::TrialResult;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Target;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::journal::{LockHolder, Operation};
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::action::OrdinalRange;
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::goal::Goal;
+use crate::decide::manager;
 use crate::decide::operation::plan::memo::RecoveryProgress;
-use crate::decide::operation::plan::{Decision, Plan, Refusal};
+use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::rolling::termination::acknowledge_killed_pods;
 
 impl Operation {

@@ -8,20 +8,21 @@ use serde_json::{Value, json};
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::galera::start::StartProcedure;
 use crate::decide::operation::galera::stop::StopProcedure;
-use crate::decide::operation::manager::scale::OperatorScale;
-use crate::decide::operation::manager::suspension::{SuspendOperator, UnsuspendOperator};
-use crate::decide::operation::plan::procedure::Procedure;
-use crate::decide::operation::primary::switchover::Switchover;
+use crate::decide::operation::operator::scale::OperatorScale;
+use crate::decide::operation::operator::suspension::{SuspendOperator, UnsuspendOperator};
+use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::pvc::expand::ExpandProcedure;
 use crate::decide::operation::pvc::prune::PruneProcedure;
 use crate::decide::operation::rebuild::GaleraRebuild;
 use crate::decide::operation::rebuild::replica::RebuildReplica;
+use crate::decide::operation::restore::LogicalRestore;
 use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::operation::restore::physical::PhysicalRestore;
 use crate::decide::operation::restore::staged::StagedRestore;
 use crate::decide::operation::rolling::restart::RestartProcedure;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::operation::scale::Scale;
+use crate::decide::operation::switchover::Switchover;
 
 /// The kind of an operation, with the state that only this kind needs. State common to all kinds is
 /// in the memo.
@@ -162,6 +163,15 @@ impl DerefMut for Task {
             Self::PhysicalRestore(procedure) => procedure.as_mut(),
             Self::PrunePvcs(procedure) => procedure.as_mut(),
             Self::ExpandPvcs(procedure) => procedure.as_mut(),
+        }
+    }
+}
+
+impl From<LogicalRestore> for Task {
+    fn from(restore: LogicalRestore) -> Self {
+        match restore {
+            LogicalRestore::Staged(procedure) => Self::StagedRestore(procedure),
+            LogicalRestore::InPlace(procedure) => Self::InPlaceRestore(procedure),
         }
     }
 }

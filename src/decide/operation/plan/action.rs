@@ -5,62 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::GrastateChange;
+use crate::decide::manager::rollout::RolloutSettings;
+use crate::decide::operation::plan::staged_restore::RestoreStep;
 use crate::model::backup::BackupFileInfo;
-use crate::model::kubernetes::{RoleLabel, StatefulSet};
+use crate::model::kubernetes::RoleLabel;
 use crate::model::names::{Ordinal, Target};
 use crate::model::operator::OperatorControls;
+use crate::model::ordinal_range::OrdinalRange;
 
-use super::stop_record::{BootstrapNode, ClusterStopRecord};
-use crate::decide::operation::restore::physical::files::{PhysicalRestoreAction, RestoreVolumes};
-use crate::decide::operation::restore::staged::RestoreStep;
-
-/// The ordinals of a StatefulSet, `[start, start + replicas)`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OrdinalRange {
-    pub start: u32,
-    pub replicas: u32,
-}
-
-impl OrdinalRange {
-    #[must_use]
-    pub const fn from_stateful_set(set: &StatefulSet) -> Self {
-        Self {
-            start: set.start_ordinal,
-            replicas: set.replicas,
-        }
-    }
-
-    pub fn ordinals(self) -> impl DoubleEndedIterator<Item = Ordinal> {
-        (self.start..self.start.saturating_add(self.replicas)).map(Ordinal)
-    }
-
-    /// The first ordinal above the range.
-    #[must_use]
-    pub const fn end(self) -> u32 {
-        self.start.saturating_add(self.replicas)
-    }
-
-    #[must_use]
-    pub const fn with_replicas(self, replicas: u32) -> Self {
-        Self { replicas, ..self }
-    }
-}
-
-/// The settings that decide which pods run which image during a rolling update.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RolloutSettings {
-    /// The image of the database container in the pod template.
-    pub image: String,
-    /// Pods with an ordinal below `ordinals.start + partition` keep their revision.
-    pub partition: u32,
-    /// `spec.updateStrategy.type` of the `MariaDB` object. `None`: no operator manages the
-    /// StatefulSet.
-    #[serde(default)]
-    #[serde(rename = "strategy")]
-    pub operator_strategy: Option<String>,
-}
+use crate::decide::operation::plan::physical_restore::{PhysicalRestoreAction, RestoreVolumes};
+use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 /// The move of the primary role from one server to another, in a switchover or a failover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

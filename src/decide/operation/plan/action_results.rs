@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::TrialResult;
+use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::model::backup::BackupFileInfo;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
@@ -14,8 +15,7 @@ use crate::model::outside::OutsideVolume;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::version::Version;
 
-use super::stop_record::StoppedGrastate;
-use crate::decide::operation::restore::staged::RestoreStepResult;
+use crate::decide::stop_record::StoppedGrastate;
 
 /// The results of one action. Each kind of action fills only the fields that apply to it.
 #[derive(Default)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use crate::decide::refusal::Refusal;
 use crate::model::snapshot::Snapshot;
 
-use super::Refusal;
 use super::memo::Memo;
 
 /// The decision on the first check, before the user is asked. `T` is the state that only this kind

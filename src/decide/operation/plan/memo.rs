@@ -8,19 +8,19 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::TrialResult;
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::pod_termination::PodTermination;
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::outside::OutsideRecord;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 
-use super::LossToken;
-use super::action::OrdinalRange;
-use super::stop_record::{BootstrapNode, StoppedGrastate};
-use crate::decide::operation::rolling::termination::PodTermination;
+use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
 
 /// The facts that an operation needs and cannot read from the cluster. They are stored in the
 /// journal, and never include a secret (safety E2).

@@ -1,26 +1,27 @@
-//! Decisions, plans, steps and refusals: what every procedure returns.
+//! What every procedure returns and stores: decisions, plans, steps, their actions and the memo.
+//! All other folders of the operations build on this one.
 
 pub mod action;
 pub mod action_results;
 pub mod begin_decision;
-pub mod goal;
 pub mod memo;
-pub mod procedure;
-pub mod refusal_commands;
-pub mod stop_record;
-pub mod undo;
+pub mod physical_restore;
+pub mod pod_termination;
+pub mod staged_restore;
+pub mod waiting;
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::finding::{Finding, NextCommand, Rule};
-use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::staged_restore::RestoreStep;
+use crate::decide::refusal::Refusal;
+use crate::model::ordinal_range::OrdinalRange;
 
-use super::restore::physical::files::PhysicalRestoreAction;
-use super::restore::staged::RestoreStep;
-use action::{Action, OrdinalRange};
+use action::Action;
+use physical_restore::PhysicalRestoreAction;
 
 /// What an operation should do next, given the current state of the cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -276,130 +277,5 @@ impl StartedStep {
             is_done: false,
             is_reversal: false,
         }
-    }
-}
-
-/// The value of `--accept-data-loss` that identifies one specific loss and matches no other.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct LossToken(pub String);
-
-impl LossToken {
-    /// Joins several losses into one value for the command line.
-    #[must_use]
-    pub fn join<'a>(losses: impl IntoIterator<Item = &'a Self>) -> Self {
-        Self(
-            losses
-                .into_iter()
-                .map(|loss| loss.0.as_str())
-                .collect::<Vec<_>>()
-                .join("+"),
-        )
-    }
-
-    /// The individual losses in this value.
-    pub fn parts(&self) -> impl Iterator<Item = &str> {
-        self.0.split('+')
-    }
-
-    /// Whether both values name the same losses, in any order. A value that names more than is lost
-    /// does not match: it was meant for another state.
-    #[must_use]
-    pub fn is_same_loss(&self, loss: &Self) -> bool {
-        let is_subset = |one: &Self, other: &Self| {
-            one.parts()
-                .all(|part| other.parts().any(|other_part| other_part == part))
-        };
-        is_subset(self, loss) && is_subset(loss, self)
-    }
-}
-
-/// Why a command refuses.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    pub rule: &'static Rule,
-    /// One sentence about this cluster.
-    pub summary: String,
-    /// The evidence, each line in the form `source: value`.
-    pub evidence: Vec<String>,
-    /// The commands to run instead, or first.
-    pub suggested_commands: Vec<NextCommand>,
-    /// The reason may be gone after a few seconds, so the command waits that long before it
-    /// refuses. For example, a container that has just started does not respond for a moment, and a
-    /// healthy replica may be two seconds behind in one check.
-    pub may_be_transient: bool,
-}
-
-impl Refusal {
-    pub fn from_finding(finding: &Finding) -> Self {
-        let evidence_lines = finding
-            .evidence
-            .iter()
-            .map(|evidence| format!("{}: {}", evidence.source, evidence.value));
-        let evidence_lines = evidence_lines.collect();
-        let rule = finding.rule;
-        let summary = finding.summary.clone();
-        let suggested_commands = finding.next_commands.clone();
-
-        Self {
-            rule,
-            summary,
-            evidence: evidence_lines,
-            suggested_commands,
-            may_be_transient: rule == &PRIMARY_UNCERTAIN,
-        }
-    }
-
-    pub fn new(rule: &'static Rule, summary: impl Into<String>) -> Self {
-        Self {
-            rule,
-            summary: summary.into(),
-            evidence: Vec::new(),
-            suggested_commands: Vec::new(),
-            may_be_transient: false,
-        }
-    }
-
-    /// Summary and evidence in one line.
-    #[must_use]
-    pub fn summary_with_evidence(&self) -> String {
-        if self.evidence.is_empty() {
-            self.summary.clone()
-        } else {
-            format!("{}: {}", self.summary, self.evidence.join("; "))
-        }
-    }
-
-    #[must_use]
-    pub const fn into_transient(mut self) -> Self {
-        self.may_be_transient = true;
-        self
-    }
-
-    #[must_use]
-    pub fn with_evidence(mut self, reasons: impl IntoIterator<Item = String>) -> Self {
-        self.evidence.extend(reasons);
-        self
-    }
-
-    #[must_use]
-    pub fn with_commands(mut self, commands: Vec<NextCommand>) -> Self {
-        self.suggested_commands.extend(commands);
-        self
-    }
-
-    /// Suggests a `kubectl` command. `arguments` are separated by spaces.
-    #[must_use]
-    pub fn suggest_kubectl(mut self, arguments: &str) -> Self {
-        self.suggested_commands
-            .push(NextCommand::kubectl(arguments));
-        self
-    }
-
-    /// Suggests a `kubectl mariadb` command. `arguments` are separated by spaces.
-    #[must_use]
-    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
-        self.suggested_commands.push(NextCommand::plugin(arguments));
-        self
     }
 }

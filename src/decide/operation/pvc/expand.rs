@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::NextCommand;
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes::NOT_EXPANDED;
 use crate::decide::volumes::claim_template::ClaimTemplate;
-use crate::decide::volumes::data_claim_template;
 use crate::decide::volumes::expand::{
     ExpansionDecision, decide_expansion, has_file_system_grown, has_reached_size,
 };
@@ -22,15 +24,14 @@ use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
 use crate::model::volumes::PvcDetails;
 
-use crate::decide::operation::checks::gates::wait_decision;
-use crate::decide::operation::manager::rollout::is_rolling_out;
+use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
 
 /// The time limit for expanding one PVC. Some storage systems copy the data.
 const EXPANSION_TIMEOUT: Duration = Duration::from_secs(600);

@@ -8,6 +8,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::NextCommand;
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use crate::decide::volumes::prune::{
     LeftoverDecision, LeftoverVolumes, SurvivingData, autoscaler_refusal, confirm_surviving_data,
@@ -23,14 +26,13 @@ use crate::model::names::Ordinal;
 use crate::model::other_controllers::OtherControllers;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::checks::gates::wait_decision;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{Decision, LossToken, Plan, Refusal, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
 const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(30);

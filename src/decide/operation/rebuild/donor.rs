@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
-use crate::decide::operation::checks::gates::{galera_state_of, reasons_against_stop};
-use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::checks::gates::{ordered_ready_blocker, reasons_against_stop};
 use crate::decide::recover::find_death_proof;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::start::TRANSFER_REFUSED;
 use crate::model::fact::Why;
 use crate::model::galera::{Component, GaleraComponents, OtherMemberKind, donor_ordinals};
-use crate::model::kubernetes::PodManagement;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::LoggedFailureCause;
@@ -316,28 +316,6 @@ fn reasons_against_stopping_member(
             leave_mode: LeaveMode::PossiblyAbrupt,
         },
     )
-}
-
-/// Why Kubernetes would create no new pod for the member: with `OrderedReady`, it creates none
-/// above a pod that is not Ready (safety B1).
-pub fn ordered_ready_blocker(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
-    let set = &snapshot.objects.stateful_set;
-    let is_ready = |ordinal: &Ordinal| {
-        let pod = snapshot
-            .members
-            .get(ordinal)
-            .and_then(|member| member.pod.as_ref());
-        pod.is_some_and(|pod| pod.is_ready && pod.deletion_timestamp.is_none())
-    };
-
-    let unready_below = set
-        .desired_ordinals()
-        .filter(|ordinal| *ordinal < member)
-        .find(|ordinal| !is_ready(ordinal))?;
-    let name = snapshot.pod_name(member);
-    let unready_below = snapshot.pod_name(unready_below);
-    (set.pod_management == PodManagement::OrderedReady)
-        .then(|| format!("{unready_below} is not Ready, and Kubernetes creates the pod {name} only after it (OrderedReady)"))
 }
 
 fn component_busy_reasons(snapshot: &Snapshot, source: &DonorComponent) -> Vec<String> {

@@ -1,11 +1,12 @@
 //! The data that only the rebuilt Galera member has, as far as that is known.
 
-use crate::decide::operation::checks::gates::galera_state_of;
+use crate::decide::loss_token::LossToken;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{LossToken, Refusal};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::disk::StateFile;
 use crate::model::galera::GaleraComponents;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::position::GaleraPosition;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::ClusterStatus;

@@ -12,7 +12,6 @@ mod loss;
 pub mod replica;
 #[cfg(test)]
 mod tests;
-pub(super) mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,28 +19,29 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::can_stop::ToleratedLoad;
+use crate::decide::component::verify_member_synced;
 use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
 use crate::model::disk::{Disk, StateFile, TransferSide};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
-use crate::model::kubernetes::Pod;
+use crate::model::member_lookup::member_pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::checks::gates::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, check_external_changes, verify_member_synced, wait_decision,
-};
+use super::checks::gates::{check_external_changes, ordered_ready_blocker};
 use super::plan::action::Action;
 use super::plan::action_results::ActionResults;
 use super::plan::begin_decision::BeginDecision;
 use super::plan::memo::Memo;
-use super::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
-use super::plan::stop_record::ClusterStopRecord;
-use super::plan::{Decision, LossToken, Plan, Refusal, Step};
+use super::plan::{Decision, Plan, Step};
+use super::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
 
-pub(super) use donor::ordered_ready_blocker;
 pub use donor::{donors_using_sst_account, sst_login_refusal};
 
 use donor::DonorComponent;
@@ -107,9 +107,9 @@ pub fn begin_galera_rebuild(
     let ordinal = request.ordinal;
     // Checked first: a member on a node that does not respond does not respond either.
     let claims = if request.needs_new_volume {
-        volume::find_lost_claims(snapshot, ordinal)?
+        super::checks::member_volume::find_lost_claims(snapshot, ordinal)?
     } else {
-        volume::ensure_volume_reachable(snapshot, ordinal)?
+        super::checks::member_volume::ensure_volume_reachable(snapshot, ordinal)?
     };
     let lost_claims = match claims {
         Ok(claims) => claims,
@@ -258,9 +258,11 @@ fn decide_galera_rebuild(
             limit,
         ));
     }
-    if let Some(refusal) =
-        volume::node_returned_refusal(snapshot, rebuild.ordinal, &rebuild.lost_claims)?
-    {
+    if let Some(refusal) = super::checks::member_volume::node_returned_refusal(
+        snapshot,
+        rebuild.ordinal,
+        &rebuild.lost_claims,
+    )? {
         return Ok(Decision::Refuse(refusal));
     }
 
@@ -339,7 +341,7 @@ fn forecast_rebuild_steps(
             steps.push(Step::new(format!("mark {name}"), description, action).into_irreversible());
         }
     } else {
-        steps.extend(volume::delete_lost_claims_steps(
+        steps.extend(super::checks::member_volume::delete_lost_claims_steps(
             snapshot,
             rebuild.ordinal,
             &rebuild.lost_claims,
@@ -394,7 +396,7 @@ fn is_receiving_sst(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
 fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), String> {
     let name = snapshot.pod_name(rebuild.ordinal);
     let Some(pod) = member_pod(snapshot, rebuild.ordinal) else {
-        let why = donor::ordered_ready_blocker(snapshot, rebuild.ordinal)
+        let why = ordered_ready_blocker(snapshot, rebuild.ordinal)
             .map(|why| format!(": {why}"))
             .unwrap_or_default();
         return Err(format!("{name} has no pod yet{why}"));
@@ -406,7 +408,11 @@ fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(
         return Err(format!("{name} cannot be scheduled: {why}"));
     }
 
-    volume::ensure_claims_replaced(snapshot, rebuild.ordinal, &rebuild.lost_claims)?;
+    super::checks::member_volume::ensure_claims_replaced(
+        snapshot,
+        rebuild.ordinal,
+        &rebuild.lost_claims,
+    )?;
     verify_member_synced(snapshot, rebuild.ordinal, rebuild.state_uuid)?;
 
     let member = &snapshot.members[&rebuild.ordinal];
@@ -461,8 +467,12 @@ fn stop_second_cluster_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Opt
         member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())?;
     let was_restarted = rebuild.old_pod_uid.as_ref() != Some(&pod.uid)
         && (rebuild.is_position_reset
-            || volume::ensure_claims_replaced(snapshot, rebuild.ordinal, &rebuild.lost_claims)
-                .is_ok());
+            || super::checks::member_volume::ensure_claims_replaced(
+                snapshot,
+                rebuild.ordinal,
+                &rebuild.lost_claims,
+            )
+            .is_ok());
 
     let groups = GaleraComponents::from_snapshot(snapshot);
     let is_primary_alone = groups.primary_components().any(|component| {
@@ -521,12 +531,11 @@ fn galera_rebuild_notes(
         ));
     }
     notes.extend(loss::rebuild_loss_note(snapshot, memo, rebuild));
-    notes.extend(volume::reclaim_policy_note(snapshot, &rebuild.lost_claims));
+    notes.extend(super::checks::member_volume::reclaim_policy_note(
+        snapshot,
+        &rebuild.lost_claims,
+    ));
     notes
-}
-
-fn member_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
-    snapshot.members.get(&ordinal)?.pod.as_ref()
 }
 
 fn member_files(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Disk> {

@@ -7,27 +7,31 @@ use serde::{Deserialize, Serialize};
 use crate::decide::disputed_primary::{dispute_refusal, read_only_command};
 use crate::decide::errant::primary_of_set;
 use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::loss_token::LossToken;
+use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
-    MAX_LAG_SECONDS, POD_RETURN_TIMEOUT, responding_server, verify_lag_within,
+    MAX_LAG_SECONDS, POD_RETURN_TIMEOUT, verify_lag_within,
 };
-use crate::decide::operation::checks::gates::wait_decision;
-use crate::decide::operation::manager;
+use crate::decide::operation::checks::gates::ordered_ready_blocker;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{Decision, LossToken, Plan, Refusal, StartedStep, Step};
-use crate::decide::operation::primary::primary_move::{
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::primary_move::{
     ReplicationProgress, replication_progress, why_data_may_differ,
 };
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::rolling::pod_labels::AddedPodLabels;
 use crate::decide::operation::scale::datadir_if_copyable;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
 use crate::decide::rules::volumes as rules;
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::fact::Why;
+use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
 use crate::model::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
@@ -35,10 +39,9 @@ use crate::model::replication_source::{
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::volume::ClaimUids;
-use super::{
-    RebuildRequest, describe_access_modes, member_files, member_pod, ordered_ready_blocker, volume,
-};
+use super::{RebuildRequest, describe_access_modes, member_files};
+use crate::decide::operation::checks::member_volume;
+use crate::decide::operation::checks::member_volume::ClaimUids;
 
 /// The rebuild of one replica, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,9 +104,9 @@ fn prepare_replica_rebuild(
     }
 
     let claims_check = if request.needs_new_volume {
-        volume::find_lost_claims(snapshot, ordinal)?
+        member_volume::find_lost_claims(snapshot, ordinal)?
     } else {
-        volume::ensure_volume_reachable(snapshot, ordinal)?
+        member_volume::ensure_volume_reachable(snapshot, ordinal)?
     };
 
     Ok(claims_check.and_then(|lost_claims| {
@@ -532,7 +535,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
         Ok(steps) => steps,
         Err(decision) => return Ok(decision),
     };
-    let mut notes: Vec<String> = volume::reclaim_policy_note(snapshot, &rebuild.lost_claims)
+    let mut notes: Vec<String> = member_volume::reclaim_policy_note(snapshot, &rebuild.lost_claims)
         .into_iter()
         .collect();
     let mut losses = Vec::new();
@@ -613,14 +616,14 @@ fn replace_volume_steps(
     if lost_claims.is_empty() || rebuild.is_data_replaced {
         return Ok(Ok(Vec::new()));
     }
-    if let Some(refusal) = volume::node_returned_refusal(snapshot, ordinal, lost_claims)? {
+    if let Some(refusal) = member_volume::node_returned_refusal(snapshot, ordinal, lost_claims)? {
         return Ok(Err(Decision::Refuse(refusal)));
     }
 
-    let mut steps = volume::delete_lost_claims_steps(snapshot, ordinal, lost_claims)?;
+    let mut steps = member_volume::delete_lost_claims_steps(snapshot, ordinal, lost_claims)?;
     let pod_on_old_volume = member_pod(snapshot, ordinal).filter(|pod| {
         pod.deletion_timestamp.is_none()
-            && volume::ensure_claims_replaced(snapshot, ordinal, lost_claims).is_err()
+            && member_volume::ensure_claims_replaced(snapshot, ordinal, lost_claims).is_err()
     });
     if pod_on_old_volume.is_some() {
         let action = Action::DeletePods {
@@ -639,7 +642,7 @@ fn replace_volume_steps(
         return Ok(Ok(steps));
     }
 
-    if let Err(why) = volume::ensure_claims_replaced(snapshot, ordinal, lost_claims) {
+    if let Err(why) = member_volume::ensure_claims_replaced(snapshot, ordinal, lost_claims) {
         return Ok(Err(wait_decision(why, POD_RETURN_TIMEOUT)));
     }
     Ok(match member_pod(snapshot, ordinal) {

@@ -1,11 +1,12 @@
 use uuid::Uuid;
 
 use super::RebuildRequest;
-use crate::decide::operation::checks::gates::JOIN_TIMEOUT;
+use crate::decide::loss_token::LossToken;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::{Decision, LossToken, Plan};
+use crate::decide::operation::plan::waiting::JOIN_TIMEOUT;
+use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::disk::StateFile;
 use crate::model::fact::{Fact, Why};

@@ -8,22 +8,22 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::operation::checks::expected_topology::responding_server;
-use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::undo::plan_revert;
+use crate::decide::operation::plan::staged_restore::RestoreStepResult;
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::undo::plan_revert;
+use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::decide::restore::job::{RestoreJob, RestoreSituation, StagingObstacle};
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::staged::RestoreStepResult;
 use super::{RestoreRequest, describe_backup, server_to_load_into};
 
 /// A restore into the databases in use, as the journal stores it.

@@ -8,20 +8,19 @@ pub mod staged;
 #[cfg(test)]
 mod tests;
 
+use crate::decide::refusal::Refusal;
 use crate::decide::restore::job::{RestoreJob, RestoreSituation};
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::transfer::ByteSize;
 use crate::model::version::Version;
 
-use super::checks::expected_topology::responding_server;
 use super::checks::standby::standby_refusal;
-use super::lifecycle::task::Task;
-use super::plan::Refusal;
 use super::plan::begin_decision::BeginDecision;
 
 use in_place::InPlaceRestore;
@@ -44,6 +43,13 @@ pub struct RestoreRequest {
     pub situation: Result<RestoreSituation, Refusal>,
 }
 
+/// The procedure that loads a dump.
+#[derive(Debug)]
+pub enum LogicalRestore {
+    Staged(Box<StagedRestore>),
+    InPlace(Box<InPlaceRestore>),
+}
+
 /// Names the backup, for use in a sentence.
 fn describe_backup(source_name: &str, as_of: &str) -> String {
     match as_of {
@@ -55,14 +61,17 @@ fn describe_backup(source_name: &str, as_of: &str) -> String {
 pub(super) fn begin_logical_restore(
     request: &RestoreRequest,
     snapshot: &Snapshot,
-) -> BeginDecision<Task> {
+) -> BeginDecision<LogicalRestore> {
     match choose_procedure(request, snapshot) {
-        Ok(task) => BeginDecision::from_snapshot(snapshot, task),
+        Ok(procedure) => BeginDecision::from_snapshot(snapshot, procedure),
         Err(refusal) => BeginDecision::Refuse(refusal),
     }
 }
 
-fn choose_procedure(request: &RestoreRequest, snapshot: &Snapshot) -> Result<Task, Refusal> {
+fn choose_procedure(
+    request: &RestoreRequest,
+    snapshot: &Snapshot,
+) -> Result<LogicalRestore, Refusal> {
     let target = target_server(snapshot)?;
     let situation = request.situation.as_ref().map_err(Clone::clone)?;
     let job = RestoreJob::new(situation, snapshot, target);
@@ -77,7 +86,7 @@ fn choose_procedure(request: &RestoreRequest, snapshot: &Snapshot) -> Result<Tas
                 "cannot be prepared for the functions of the backup",
             )?;
         }
-        return Ok(Task::StagedRestore(Box::new(StagedRestore::new(
+        return Ok(LogicalRestore::Staged(Box::new(StagedRestore::new(
             request, situation, job,
         ))));
     };
@@ -86,7 +95,7 @@ fn choose_procedure(request: &RestoreRequest, snapshot: &Snapshot) -> Result<Tas
     require_all_servers(snapshot, "cannot be made read-only").map_err(|refusal| {
         refusal.with_evidence([format!("it must be loaded in place: {reason}")])
     })?;
-    Ok(Task::InPlaceRestore(Box::new(InPlaceRestore::new(
+    Ok(LogicalRestore::InPlace(Box::new(InPlaceRestore::new(
         request, situation, job, &reason, snapshot,
     ))))
 }

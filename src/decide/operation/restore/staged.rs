@@ -4,52 +4,19 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::restore::job::{RestoreJob, RestoreSituation};
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
-
-/// The steps of a staged restore and of its abort, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RestoreStep {
-    /// Loads the dump into the staging databases.
-    Stage,
-    /// Exchanges the tables, and creates programs and accounts.
-    Swap,
-    /// Dumps what was replaced to a local file.
-    SaveReplaced,
-    /// Adds rows to tables that the cluster keeps.
-    Append,
-    /// Drops the scratch databases after a restore.
-    Finish,
-    /// Reverts the swap.
-    SwapBack,
-    /// Dumps the restored tables after the swap was reverted, because clients may have written to
-    /// them.
-    SaveReverted,
-    /// Drops the scratch databases after an abort.
-    Discard,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RestoreStepResult {
-    /// The step is complete. Holds remarks for the user.
-    Done(Vec<String>),
-    /// The step is complete, but the next one is not the usual one: it is an earlier one that a new
-    /// primary lacks, a later one, or none. Also holds remarks for the user.
-    ContinueAt(Option<RestoreStep>, Vec<String>),
-    /// The server has rejected a statement of the file.
-    Rejected(String),
-}
 
 /// A restore through staging databases, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -241,20 +208,6 @@ impl StagedRestore {
                 format!("save the restored tables, with later writes, to {file}"),
             ),
             RestoreStep::Discard => ("discard", "drop the staging databases".to_owned()),
-        }
-    }
-}
-
-impl RestoreStep {
-    const fn successor(self) -> Option<Self> {
-        match self {
-            Self::Stage => Some(Self::Swap),
-            Self::Swap => Some(Self::SaveReplaced),
-            Self::SaveReplaced => Some(Self::Append),
-            Self::Append => Some(Self::Finish),
-            Self::SwapBack => Some(Self::SaveReverted),
-            Self::SaveReverted => Some(Self::Discard),
-            Self::Finish | Self::Discard => None,
         }
     }
 }

@@ -1,8 +1,10 @@
 use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
-use crate::decide::operation::plan::{Decision, Refusal};
+use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::operation::testing::{self, NewOperation};
+use crate::decide::refusal::Refusal;
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, Database};
@@ -16,7 +18,6 @@ use crate::model::testing::{
 };
 
 use super::RestoreRequest;
-use super::staged::{RestoreStep, RestoreStepResult};
 
 /// A script that replaces its database, and cannot be staged.
 const UNSTAGEABLE_SCRIPT: &str =

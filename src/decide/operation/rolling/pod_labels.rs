@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::errant::primary_of_set;
+use crate::decide::operation::plan::waiting::wait_decision;
 use crate::model::kubernetes::{LabelledRole, Pod, RoleLabel};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::POD_RETURN_TIMEOUT;
-use crate::decide::operation::checks::gates::wait_decision;
-use crate::decide::operation::manager;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step};
 

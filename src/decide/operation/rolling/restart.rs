@@ -6,10 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::exit::{ServerAvailability, server_availability};
+use crate::decide::manager::is_operator_unreadable;
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::disruption::DisruptionBudget;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
@@ -18,22 +22,20 @@ use super::pod_labels::AddedPodLabels;
 use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
 use super::termination::apply_grace_period_check;
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure, responding_server,
+    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure,
 };
 use crate::decide::operation::checks::gates::{
-    check_external_changes, refuse_if_bootstrapped_alone, wait_decision,
+    check_external_changes, refuse_if_bootstrapped_alone,
 };
 use crate::decide::operation::checks::writable_replicas;
-use crate::decide::operation::manager::settings::{
-    is_operator_unreadable, wait_for_operator_object,
-};
+use crate::decide::operation::operator_settings::wait_for_operator_object;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
 
 /// The state of a restart that cannot be read from the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

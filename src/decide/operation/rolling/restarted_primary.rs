@@ -2,17 +2,16 @@
 //! the operation then makes it writable again, however it ends (safety E5).
 
 use crate::decide::errant::primary_of_set;
+use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::verdict::lost_by_primary;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::all_chains_end_in;
 
-use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, POD_RETURN_TIMEOUT, responding_server,
-};
-use crate::decide::operation::checks::gates::wait_decision;
+use crate::decide::manager;
+use crate::decide::operation::checks::expected_topology::{ExpectedTopology, POD_RETURN_TIMEOUT};
 use crate::decide::operation::checks::writable_replicas::starts_writable;
-use crate::decide::operation::manager;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step};
 
@@ -153,37 +152,6 @@ pub fn single_writable_server(snapshot: &Snapshot, topology: ExpectedTopology) -
 
     (is_single && responding_server(snapshot, ordinal).is_none_or(|server| !server.read_only))
         .then_some(ordinal)
-}
-
-/// The step that makes a restarted replica read-only, if a start script has made it writable
-/// against its own options.
-pub fn read_only_replica_step(
-    snapshot: &Snapshot,
-    topology: ExpectedTopology,
-    is_restarted: impl Fn(&Ordinal) -> bool,
-) -> Option<Step> {
-    let primary = topology
-        .primary()
-        .filter(|_| !manager::manager_sets_roles(snapshot))?;
-    responding_server(snapshot, primary).filter(|server| !server.read_only)?;
-    let ordinal = snapshot.members.keys().copied().find(|ordinal| {
-        *ordinal != primary
-            && is_restarted(ordinal)
-            && !starts_writable(snapshot, *ordinal)
-            && responding_server(snapshot, *ordinal)
-                .is_some_and(|server| !server.read_only && !server.channels.is_empty())
-    })?;
-
-    let pod = snapshot.pod_name(ordinal);
-    let step = Step::new(
-        format!("close {pod}"),
-        format!("make {pod} read-only: it is a replica, but has started writable"),
-        Action::MakeReadOnly { ordinal },
-    );
-    Some(Step {
-        skips_confirmation: true,
-        ..step
-    })
 }
 
 /// The final remark about a primary that was already read-only before the operation. That may be

@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
 use crate::decide::operation::checks::gates::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, pod_outside_range, reasons_against_stop,
-    wait_decision, wait_for_controller,
+    pod_outside_range, reasons_against_stop, wait_for_controller,
 };
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::undo::{
-    describe_range, range_changes_to_revert, step_to_restore_when_scaled,
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::undo::{
+    describe_range, range_changes_to_revert, step_to_restore_when_scaled,
+};
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::health::ensure_members_healthy;

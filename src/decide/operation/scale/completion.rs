@@ -1,6 +1,6 @@
 //! The result of a scale-out or scale-in.
 
-use crate::decide::operation::plan::procedure::OperationSummary;
+use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::volumes::logs::can_compare_volumes;
 use crate::model::snapshot::Snapshot;
 

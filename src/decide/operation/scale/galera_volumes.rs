@@ -12,19 +12,21 @@ use uuid::Uuid;
 use crate::decide::election::{
     DirectoryTrust, Disqualification, ElectionCandidate, ReportedPosition,
 };
-use crate::decide::operation::checks::gates::{
-    CONVERGENCE_TIMEOUT, galera_state_of, wait_decision,
-};
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, LossToken, Refusal, Step};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::recover::elect_at_rest;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
 use crate::model::galera::is_ist_possible;
 use crate::model::kubernetes::Claim;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::position::GaleraPosition;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::WsrepStatus;

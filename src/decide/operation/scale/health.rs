@@ -1,7 +1,7 @@
 //! Checks that all members are present and healthy.
 
-use crate::decide::operation::checks::gates::verify_component_allowing_arbitrator;
-use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::component::verify_component_allowing_arbitrator;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::memo::Scale;

@@ -5,13 +5,14 @@
 
 use uuid::Uuid;
 
-use crate::decide::operation::checks::gates::{
-    galera_state_of, should_delete_pod, verify_member_synced,
-};
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::component::verify_member_synced;
+use crate::decide::operation::checks::gates::should_delete_pod;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{StartedStep, Step};
 use crate::model::galera::GaleraComponents;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::LocalState;
 

@@ -26,27 +26,28 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use uuid::Uuid;
 
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::decide::refusal::Refusal;
 use crate::model::fact::Why;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::checks::gates::{
-    SHUTDOWN_TIMEOUT, check_external_changes, galera_state_of, pod_outside_range,
-    require_complete_snapshot, wait_decision,
-};
+use super::checks::gates::{check_external_changes, pod_outside_range, require_complete_snapshot};
 use super::checks::preflight::{ORDINAL_LIMIT, refuse_pending_pvc_deletion_for};
 use super::galera::bootstrap_sequence::second_cluster_refusal;
 use super::galera::stop::when_scaled_changed_refusal;
-use super::manager::refusals;
-use super::plan::action::{Action, OrdinalRange};
+use super::plan::action::Action;
 use super::plan::action_results::ActionResults;
 use super::plan::begin_decision::BeginDecision;
 use super::plan::memo::Memo;
-use super::plan::procedure::{OperationSummary, Procedure};
-use super::plan::stop_record::ClusterStopRecord;
-use super::plan::undo::step_to_match_pods;
-use super::plan::{Decision, Plan, Refusal, StartedStep, Step};
+use super::plan::{Decision, Plan, StartedStep, Step};
+use super::procedure::undo::step_to_match_pods;
+use super::procedure::{OperationSummary, Procedure};
+use crate::decide::manager::refusals;
+use crate::decide::stop_record::ClusterStopRecord;
 
 use health::ensure_members_healthy;
 use steps::{format_member_count, unhealthy_cluster_refusal, with_retention_steps};

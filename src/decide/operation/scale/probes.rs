@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::decide::operation::plan::Refusal;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::{galera, kubernetes};
 use crate::decide::verdict::compute_verdict;
 use crate::model::kubernetes::{PodLayout, Probe, ProbeHandler, UpdateStrategy};

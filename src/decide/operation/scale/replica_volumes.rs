@@ -4,16 +4,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::operation::checks::gates::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, LossToken, Refusal, Step};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::BinlogHistory;
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::volumes::StoredData;
 

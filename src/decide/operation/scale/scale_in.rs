@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
-use crate::decide::operation::checks::gates::{
-    CONVERGENCE_TIMEOUT, reasons_against_stop, wait_decision,
-};
-use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::volumes::logs::BinlogHistory;
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};

@@ -1,15 +1,15 @@
 //! Adds members. A Galera cluster gets the next one when all are Synced with exactly each other.
 
-use crate::decide::operation::checks::gates::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, galera_state_of, verify_member_synced, wait_decision,
-};
-use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::component::verify_member_synced;
+use crate::decide::operation::checks::gates::ordered_ready_blocker;
 use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::operation::rebuild::ordered_ready_blocker;
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
+use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::galera_volumes::{self, StaleVolumePlan};

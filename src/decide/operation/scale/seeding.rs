@@ -7,15 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, responding_server, verify_lag_within,
+    ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, verify_lag_within,
 };
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::memo::{ExistingVolumePolicy, ReplicaSeeding, Scale, ScaleRequest};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Refusal, Step};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::quorum::Quorum;

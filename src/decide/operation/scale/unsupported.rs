@@ -2,9 +2,9 @@
 //! do instead.
 
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
-use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::plan::action::OrdinalRange;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 

@@ -5,18 +5,19 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
+use crate::decide::goal::Goal;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
-use crate::decide::operation::plan::stop_record::BootstrapNode;
 use crate::decide::operation::plan::{Decision, Plan};
+use crate::decide::stop_record::BootstrapNode;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::Fact;
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::position::GaleraPosition;
 use crate::model::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::snapshot::Snapshot;

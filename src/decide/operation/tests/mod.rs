@@ -6,19 +6,21 @@ mod storage;
 mod stored;
 mod unreadable_member;
 
+use crate::decide::loss_token::LossToken;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
 use super::lifecycle::intent::Intent;
-use super::plan::action::{Action, OrdinalRange};
-use super::plan::goal::Goal;
-use super::plan::undo::range_matching_pods;
-use super::plan::{Decision, LossToken, Plan, Step};
+use super::plan::action::Action;
+use super::plan::{Decision, Plan, Step};
+use super::procedure::undo::range_matching_pods;
 use super::rolling::restart::refuse_overlapping_budgets;
 use super::rolling::upgrade::UpgradeRequest;
 use super::testing::{begin_test_operation, default_intent, try_begin_operation};
 use crate::decide::finding::NextCommand;
+use crate::decide::goal::Goal;
 use crate::model::disruption::DisruptionBudget;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::UpdateStrategy;

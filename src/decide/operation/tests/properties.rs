@@ -2,17 +2,19 @@
 
 use proptest::prelude::*;
 
+use crate::decide::goal::Goal;
 use crate::decide::helper::TrialResult;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::lifecycle::abort::plan_operation_abort;
 use crate::decide::operation::lifecycle::journal::Operation;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::Decision;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{Decision, Refusal};
 use crate::decide::operation::testing::{NO_OTHER_CONTROLLERS, NewOperation, default_intent};
+use crate::decide::refusal::Refusal;
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::testing::noon;
 
 use super::simulated_cluster::{SimulatedGalera, simulated_state_uuid};

@@ -1,7 +1,7 @@
 //! `restart --pod` repairs a server that has ended while its container still runs.
 
-use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::testing::NewOperation;
+use crate::decide::refusal::Refusal;
 use crate::model::disk::ServerProcess;
 use crate::model::testing::{
     galera_state_mut, member_files_mut, single_server_snapshot, split_brain_galera,

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
-use crate::decide::operation::plan::stop_record::StoppedGrastate;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::stop_record::StoppedGrastate;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::server::GaleraState;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::testing::{

@@ -1,7 +1,7 @@
 //! The command that findings suggest first while an operation is unfinished.
 
 use crate::decide::finding::{Finding, NextCommand};
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::goal::Goal;
 use crate::decide::rules::{galera, kubernetes, replication};
 use crate::decide::verdict::context::VerdictContext;
 

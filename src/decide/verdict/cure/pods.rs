@@ -1,10 +1,10 @@
 //! The commands that bring pods back: hung ones, those without a volume, and all after a scale to
 //! 0.
 
+use crate::decide::data_volume::member_count_on_volumes;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
-use crate::decide::volumes::member_count_on_volumes;
 use crate::model::kubernetes::{Claim, PodManagement};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;

@@ -1,9 +1,10 @@
 //! Galera: state transfers, their progress, and probes that would interrupt them.
 
+use crate::decide::age::format_seconds;
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::decide::verdict::kubernetes::{self, events, format_seconds};
+use crate::decide::verdict::kubernetes::{self, events};
 use crate::model::kubernetes::Probe;
 use crate::model::names::Ordinal;
 use crate::model::transfer::{ByteSize, StateTransfer};

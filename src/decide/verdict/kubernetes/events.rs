@@ -1,12 +1,11 @@
 //! Events as evidence. Kubernetes keeps them for an hour, so a missing event proves nothing.
 
+use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use crate::model::names::Ordinal;
-
-use super::{format_age, seconds_since};
 
 /// Seconds after which an event is too old to count.
 const MAX_EVENT_AGE_SECS: i64 = 900;

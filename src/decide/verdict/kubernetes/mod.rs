@@ -6,8 +6,6 @@ mod nodes;
 mod operation;
 mod pods;
 
-use jiff::Timestamp;
-
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::model::kubernetes::{Pod, PodManagement, UpdateStrategy};
@@ -306,22 +304,4 @@ fn check_rollout_state(context: &VerdictContext) -> Option<Finding> {
             .suggest_kubectl(&format!("describe statefulset {}", set.name))
             .with_pods(pods),
     )
-}
-
-fn seconds_since(now: Timestamp, time: Timestamp) -> i64 {
-    now.duration_since(time).as_secs()
-}
-
-/// Formats how long before `now` something happened, such as `5 min`.
-pub(in crate::decide) fn format_age(now: Timestamp, time: Timestamp) -> String {
-    format_seconds(seconds_since(now, time))
-}
-
-pub(super) fn format_seconds(seconds: i64) -> String {
-    match seconds.max(0) {
-        seconds @ 0..120 => format!("{seconds} s"),
-        seconds @ 120..7200 => format!("{} min", seconds / 60),
-        seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
-        seconds => format!("{} d", seconds / 86_400),
-    }
 }

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::decide::age::format_age;
 use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 use crate::model::kubernetes::{Node, NodeReady};
 use crate::model::names::Ordinal;
-
-use super::format_age;
 
 /// One finding for each node that is NotReady, gone or cordoned, and the ordinals whose state those
 /// findings explain.

@@ -1,13 +1,12 @@
 //! Unfinished operations of this plugin, and clusters that it has stopped.
 
+use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::Finding;
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::goal::Goal;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::model::fact::Why;
 use crate::model::journal_summary::UnfinishedOperation;
-
-use super::{format_age, seconds_since};
 
 /// Seconds without a heartbeat after which an operation was probably interrupted.
 const HEARTBEAT_TIMEOUT_SECS: i64 = 60;

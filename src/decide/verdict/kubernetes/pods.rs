@@ -3,6 +3,7 @@
 
 use jiff::Timestamp;
 
+use crate::decide::age::{format_age, format_seconds, seconds_since};
 use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::kubernetes as rule;
@@ -13,8 +14,6 @@ use crate::decide::verdict::storage;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
-
-use super::{format_age, format_seconds, seconds_since};
 
 /// Seconds after which it is no longer normal that a starting server does not respond.
 const LONG_START_SECS: i64 = 600;

@@ -1,9 +1,9 @@
 //! Findings about backups, from the operator's objects and their jobs.
 
+use crate::decide::age::format_age;
 use crate::decide::finding::Finding;
 use crate::decide::rules::backup as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::decide::verdict::kubernetes::format_age;
 use crate::model::manager::Operator;
 use crate::model::operator::{OperatorBackup, OperatorView};
 

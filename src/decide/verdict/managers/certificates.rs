@@ -3,10 +3,10 @@
 
 use jiff::Timestamp;
 
+use crate::decide::age::format_age;
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::decide::verdict::kubernetes::format_age;
 
 use super::OperatorContext;
 

@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
 
+use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::plan::{LossToken, Refusal};
+use crate::decide::loss_token::LossToken;
 use crate::decide::operation::testing::NO_OTHER_CONTROLLERS;
+use crate::decide::refusal::Refusal;
 use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
@@ -25,7 +27,6 @@ use crate::model::testing::{
 };
 use crate::model::volumes::{PodsByPvc, PvcDetails, StorageClass};
 
-use super::data_claim_template;
 use super::expand::{ExpansionDecision, decide_expansion, has_file_system_grown};
 use super::list::{NamespaceVolumes, VolumePosition, VolumeVerdict, list_claims};
 use super::logs::BinlogHistory;

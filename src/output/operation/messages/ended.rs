@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::carry_out::operation::OperationEnd;
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::galera::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::goal::Goal;
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::operation::lifecycle::events::OperationEnd;
 use crate::decide::operation::lifecycle::journal::{Journal, Operation};
-use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::plan::procedure::OperationSummary;
+use crate::decide::operation::procedure::OperationSummary;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::failure::Exit;
 use crate::model::names::Ordinal;

@@ -1,9 +1,8 @@
 //! An operation that is given up, and what is left to do by hand.
 
-use crate::carry_out::journal::{GIVEN_UP_KEY, journal_name};
+use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::give_up::ManualCompletion;
-use crate::decide::operation::lifecycle::journal::Operation;
-use crate::decide::operation::plan::goal::Goal;
+use crate::decide::operation::lifecycle::journal::{GIVEN_UP_KEY, Operation, journal_name};
 use crate::failure::Exit;
 use crate::model::names::Target;
 use crate::output::command_line::InheritedFlags;

@@ -7,15 +7,15 @@ mod volumes;
 use std::time::Duration;
 
 use crate::api::writes::ChangeFailure;
-use crate::carry_out::journal::{JournalHandle, JournalWriteError};
-use crate::carry_out::operation::OperationEnd;
 use crate::decide::finding::NextCommand;
+use crate::decide::goal::Goal;
+use crate::decide::operation::lifecycle::events::{JournalWriteError, OperationEnd};
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
 use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::plan::goal::Goal;
-use crate::decide::operation::plan::{Plan, Refusal};
+use crate::decide::operation::plan::Plan;
+use crate::decide::refusal::Refusal;
 use crate::decide::volumes::report::VolumeOutcome;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
@@ -97,11 +97,9 @@ impl<'a> OperationMessages<'a> {
 
     /// A copy with the task as the journal records it now, including its progress.
     #[must_use]
-    pub fn with_task_from_journal(&self, held: &JournalHandle<'_>) -> Self {
+    pub fn with_task_of(&self, operation: Option<&Operation>) -> Self {
         Self {
-            task: held
-                .current_or_last_operation()
-                .map(|operation| operation.task.clone()),
+            task: operation.map(|operation| operation.task.clone()),
             ..self.clone()
         }
     }

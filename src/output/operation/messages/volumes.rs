@@ -1,9 +1,10 @@
 //! The results of operations on PVCs, which have a line for each PVC. Every function returns `None`
 //! for other operations.
 
-use crate::carry_out::operation::OperationEnd;
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::plan::{Plan, Refusal};
+use crate::decide::operation::lifecycle::events::OperationEnd;
+use crate::decide::operation::plan::Plan;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes::CHANGED_MEANWHILE;
 use crate::decide::volumes::report::{VolumeOutcome, VolumeReport};
 use crate::failure::{Exit, Failure, FailureKind};

@@ -3,29 +3,29 @@
 use uuid::Uuid;
 
 use crate::decide::backup::logs::ReplayBase;
-use crate::decide::operation::checks::expected_topology::responding_server;
+use crate::decide::manager;
 use crate::decide::operation::checks::standby::standby_refusal;
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::plan::action::OrdinalRange;
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
+use crate::decide::refusal::Refusal;
 use crate::decide::route::MemberTraffic;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
+use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::folders::is_same_path;
 use crate::model::galera::{GaleraComponents, OtherMemberKind};
 use crate::model::kubernetes::NodeReady;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 use crate::model::version::Version;
 
-use super::files::{RestorePoint, RestoreVolumes};
 use super::starting::FormerRoles;
+use crate::decide::operation::plan::physical_restore::{RestorePoint, RestoreVolumes};
 
 /// What the user requests with `restore --method physical`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,6 @@
 //! begins a new history: a new state UUID, or empty binary logs.
 
 mod begin;
-pub mod files;
 mod starting;
 #[cfg(test)]
 mod tests;
@@ -19,30 +18,32 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::manager;
+use crate::decide::manager;
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::rules::backup::ARCHIVE_AHEAD;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::checks::gates::{
-    SHUTDOWN_TIMEOUT, check_external_changes, should_delete_pod, wait_decision,
-};
+use crate::decide::goal::Goal;
+use crate::decide::operation::checks::gates::{check_external_changes, should_delete_pod};
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
 use crate::decide::operation::galera::trial_start;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::goal::Goal;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::undo::plan_revert;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::undo::plan_revert;
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
 
+use crate::decide::operation::plan::physical_restore::{
+    PhysicalRestoreAction, RestorePoint, RestoreVolumes,
+};
 pub use begin::PhysicalRestoreRequest;
-use files::{PhysicalRestoreAction, RestorePoint, RestoreVolumes};
 use starting::FormerRoles;
 
 /// The last completed step of a physical restore.

@@ -6,9 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, make_writable_step, responding_server, verify_replicas_follow,
+    ExpectedTopology, make_writable_step, verify_replicas_follow,
 };
-use crate::decide::operation::checks::gates::{JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, second_cluster_refusal,
@@ -16,14 +15,18 @@ use crate::decide::operation::galera::bootstrap_sequence::{
 };
 use crate::decide::operation::galera::recover;
 use crate::decide::operation::galera::single_member::is_single_member;
-use crate::decide::operation::plan::action::{Action, OrdinalRange};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
-use crate::decide::operation::plan::procedure::Procedure as _;
-use crate::decide::operation::plan::stop_record::BootstrapNode;
-use crate::decide::operation::plan::{Decision, Refusal, Step};
+use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::procedure::Procedure as _;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
+use crate::decide::stop_record::BootstrapNode;
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::replica::ReplicationChannel;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};

@@ -2,22 +2,22 @@
 //! is killed and has to recover; a Galera member also loses its position. So the first pods show
 //! whether the next ones may be stopped.
 
-mod pod_termination;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::manager;
+use crate::decide::manager;
+use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Refusal};
 
-pub use pod_termination::PodTermination;
+use crate::decide::operation::plan::pod_termination::PodTermination;
 
 /// Records what a snapshot shows about pods that are being deleted. Returns whether anything has
 /// changed.

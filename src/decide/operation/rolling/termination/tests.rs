@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use jiff::{Timestamp, ToSpan as _};
 
 use super::{
-    PodTermination, acknowledge_killed_pods, apply_grace_period_check, record_terminations,
-    termination_remark,
+    acknowledge_killed_pods, apply_grace_period_check, record_terminations, termination_remark,
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::pod_termination::PodTermination;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerState, ContainerTermination, NodeReady, Pod};

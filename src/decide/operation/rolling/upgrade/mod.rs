@@ -16,40 +16,41 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::manager::is_operator_unreadable;
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
-use crate::model::version::Version;
+use crate::model::version::{Version, version_from_image_tag};
 
 use super::pod_labels::AddedPodLabels;
 use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
 use super::termination::apply_grace_period_check;
-use crate::decide::operation::checks::expected_topology::{ExpectedTopology, responding_server};
-use crate::decide::operation::checks::gates::{
-    refuse_if_bootstrapped_alone, wait_decision, wait_for_controller,
+use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::operation::checks::gates::{refuse_if_bootstrapped_alone, wait_for_controller};
+use crate::decide::operation::operator_settings::{
+    OPERATOR_SUSPEND_TIMEOUT, wait_for_operator_object,
 };
-use crate::decide::operation::manager::settings::{
-    OPERATOR_SUSPEND_TIMEOUT, is_operator_unreadable, wait_for_operator_object,
-};
-use crate::decide::operation::plan::action::{Action, OrdinalRange, PrimaryMove, RolloutSettings};
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::{ActionResults, ImageTestResult};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::operation::plan::stop_record::ClusterStopRecord;
-use crate::decide::operation::plan::{Decision, Plan, Refusal, StartedStep, Step};
-use crate::decide::operation::primary::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
 
-use crate::decide::operation::manager::rollout::{
-    ensure_partition_is_respected, unapplied_rollout_change,
+use crate::decide::manager::rollout::{
+    RolloutSettings, ensure_partition_is_respected, unapplied_rollout_change,
 };
 use planner::UpgradePlanner;
 use pods::{
     has_update_revision, outdated_pods, pods_failing_to_start, pods_with_new_image, template_image,
 };
-
-pub use versions::version_from_image_tag;
 
 /// The state of an upgrade that the cluster does not show, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

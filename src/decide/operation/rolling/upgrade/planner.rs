@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure, responding_server,
+    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure,
 };
-use crate::decide::operation::checks::gates::{
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::action::{Action, PrimaryMove, RolloutSettings};
-use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::primary::primary_move::{PromotionObstacle, WRITE_OUTAGE_TIMEOUT};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::primary_move::{PromotionObstacle, WRITE_OUTAGE_TIMEOUT};
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;

@@ -2,26 +2,27 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::data_volume::data_node;
 use crate::decide::exit::database_container;
 use crate::decide::finding::Severity;
+use crate::decide::manager::rollout::RolloutSettings;
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::verdict::compute_verdict;
-use crate::decide::volumes::data_node;
 use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::Pod;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replication_source::external_replica_count;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::{Upgrade, versions};
+use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, permanent_start_failure, responding_server,
+    ExpectedTopology, permanent_start_failure,
 };
 use crate::decide::operation::checks::writable_replicas;
-use crate::decide::operation::manager;
-use crate::decide::operation::plan::Refusal;
-use crate::decide::operation::plan::action::RolloutSettings;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 
 /// Whether the pod of this ordinal was created from the newest template.

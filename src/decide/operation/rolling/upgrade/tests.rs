@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::plan::Decision;
-use crate::decide::operation::plan::action::RolloutSettings;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::procedure::Procedure;
+use crate::decide::operation::procedure::Procedure;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::UpdateStrategy;
 use crate::model::manager::Manager;
@@ -18,13 +18,13 @@ use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     healthy_galera, healthy_operator_view, healthy_replication, noon, server_report_mut,
 };
-use crate::model::version::Version;
+use crate::model::version::{Version, version_from_image_tag};
 
 use super::pods::{
     galera_provider_in_image, has_update_revision, initial_partition, outdated_pods, upgrade_notes,
 };
 use super::versions::gtid_reset_note;
-use super::{Upgrade, partition_change_after_timeout, version_from_image_tag, versions};
+use super::{Upgrade, partition_change_after_timeout, versions};
 
 fn parse_version(text: &str) -> Version {
     text.parse().unwrap()

@@ -1,22 +1,15 @@
 //! Which version may follow which on a data directory (safety D4).
 
+use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::Upgrade;
-use crate::decide::operation::checks::expected_topology::{ExpectedTopology, responding_server};
-use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::plan::action_results::ImageTestResult;
-
-/// The version in the tag of an image; `None`: a digest, `latest`, or a series without a patch
-/// level.
-#[must_use]
-pub fn version_from_image_tag(image: &str) -> Option<Version> {
-    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
-    tag.parse().ok()
-}
 
 /// Refuses an image that must not run on these data directories, as far as that is known by now.
 pub fn image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {

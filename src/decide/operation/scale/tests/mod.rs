@@ -15,7 +15,6 @@ use crate::decide::operation::lifecycle::abort::plan_operation_abort;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::plan::StartedStep;
-use crate::decide::operation::plan::action::OrdinalRange;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::testing::{self, NewOperation};
@@ -24,6 +23,7 @@ use crate::model::kubernetes::Claim;
 use crate::model::manager::{Manager, Operator};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
+use crate::model::ordinal_range::OrdinalRange;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
@@ -504,7 +504,7 @@ fn an_operator_cluster_is_scaled_by_patching_its_mariadb_object() {
         (ClusterMode::Galera, 1, None),
         (ClusterMode::Standalone, 3, None),
     ] {
-        let refusal = crate::decide::operation::manager::refusals::operator_scale_refusal(
+        let refusal = crate::decide::manager::refusals::operator_scale_refusal(
             &operator_cluster(mode),
             OrdinalRange {
                 start: 0,

@@ -6,11 +6,12 @@ use super::{
     aborting_after, claims_mut, next_plan, scale_to, scale_to_five_with, step_ids, try_begin_scale,
     with_leftover_volumes,
 };
+use crate::decide::loss_token::LossToken;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::lifecycle::abort::drop_unavailable_commands;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::{Decision, LossToken, Step};
+use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::scale::Scale;
 use crate::decide::operation::scale::galera_volumes::{

@@ -1,0 +1,162 @@
+//! Checks that the expected Galera members form one primary component, and are Synced.
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+
+use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::wsrep::{ClusterStatus, LocalState};
+
+/// Checks that exactly `members` form the only primary component, with this state UUID, and that
+/// all are Synced. The members themselves are compared, not their number, because a second cluster
+/// is Primary and Synced too (safety A7).
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_component(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    verify_component_allowing(snapshot, members, state_uuid, |_| false)
+}
+
+/// Like [`verify_component`], but the group may also contain an arbitrator, which votes and has no
+/// data.
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_component_allowing_arbitrator(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    verify_component_allowing(snapshot, members, state_uuid, |kind| {
+        kind == OtherMemberKind::Arbitrator
+    })
+}
+
+/// Like [`verify_component`], but the group may also contain members outside of the StatefulSet.
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_component_allowing_outsiders(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    verify_component_allowing(snapshot, members, state_uuid, |kind| {
+        matches!(
+            kind,
+            OtherMemberKind::Arbitrator | OtherMemberKind::External
+        )
+    })
+}
+
+fn verify_component_allowing(
+    snapshot: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    state_uuid: Uuid,
+    is_allowed: fn(OtherMemberKind) -> bool,
+) -> Result<(), String> {
+    for ordinal in members {
+        verify_member_synced(snapshot, *ordinal, state_uuid)?;
+    }
+
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let primaries: Vec<_> = groups.primary_components().collect();
+    let [component] = primaries[..] else {
+        return Err("the members do not see each other in one primary component yet".to_owned());
+    };
+
+    if let Some(other) = component
+        .other_members
+        .iter()
+        .find(|other| !is_allowed(other.kind))
+    {
+        return Err(match other.kind {
+            OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
+            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
+                format!(
+                    "the others still count {} as a member",
+                    snapshot.pod_name(ordinal)
+                )
+            }
+            OtherMemberKind::External => {
+                format!(
+                    "{} ({}) is in the group, and is not a pod of the StatefulSet",
+                    other.name, other.address
+                )
+            }
+        });
+    }
+
+    if component.ordinals == *members {
+        Ok(())
+    } else {
+        let names = |set: BTreeSet<&Ordinal>| {
+            set.into_iter()
+                .map(|ordinal| snapshot.pod_name(*ordinal))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        let unexpected = names(component.ordinals.difference(members).collect());
+        let missing = names(members.difference(&component.ordinals).collect());
+        Err(if unexpected.is_empty() {
+            format!("{missing} is not in the primary component")
+        } else {
+            format!("{unexpected} has not left yet")
+        })
+    }
+}
+
+/// Checks that one member is Synced in a primary component with this state UUID, and is neither
+/// desynced nor in a membership change.
+///
+/// # Errors
+/// What is missing, worded to follow "waiting: ".
+pub fn verify_member_synced(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    state_uuid: Uuid,
+) -> Result<(), String> {
+    let name = snapshot.pod_name(ordinal);
+    let member = snapshot
+        .members
+        .get(&ordinal)
+        .ok_or_else(|| format!("{name} has no pod yet"))?;
+    // The bootstrap pod's name differs from that of the member whose volume it uses.
+    let name = member.pod.as_ref().map_or(name, |pod| pod.name.clone());
+    let server = member
+        .server
+        .known()
+        .map_err(|why| format!("{name}: {why}"))?;
+    let galera = server
+        .galera
+        .as_ref()
+        .ok_or_else(|| format!("{name} runs without Galera"))?;
+
+    let status = &galera.status;
+    if status.cluster_status != ClusterStatus::Primary {
+        return Err(format!("{name} is in no primary component"));
+    }
+    if status.cluster_state_uuid != state_uuid || status.local_state_uuid != state_uuid {
+        return Err(format!(
+            "{name} has the state UUID {}, not {state_uuid}",
+            status.cluster_state_uuid
+        ));
+    }
+    if status.local_state != LocalState::Synced || !status.is_ready {
+        return Err(format!("{name} is {}", status.state_comment));
+    }
+    if status.evs_state.as_deref() != Some("OPERATIONAL") {
+        return Err(format!("{name} is negotiating the membership of the group"));
+    }
+    if galera.desync || status.desync_count.is_some_and(|count| count > 0) {
+        return Err(format!("{name} is desynced"));
+    }
+
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! What was found in the state files of a Galera cluster, and which helper pods that took.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::election::Election;
+use crate::decide::helper::Helper;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::recovered::RecoveredPosition;
+use crate::model::snapshot::Snapshot;
+
+/// Everything that `galera grastate` has read and done.
+#[derive(Clone, Debug)]
+pub struct GrastateReport {
+    pub snapshot: Snapshot,
+    pub election: Election,
+    pub recovered: BTreeMap<Ordinal, RecoveredPosition>,
+    /// Ordinals whose files a helper pod read.
+    pub read_by_helper: BTreeSet<Ordinal>,
+    /// Helper pods that were planned, in order.
+    pub helpers: Vec<PlannedHelper>,
+    /// Why some of the planned helper pods were not created.
+    pub stop_reason: Option<HelpersNotCreated>,
+    /// Why positions were not recovered, although that was requested.
+    pub recovery_skip_reason: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct PlannedHelper {
+    pub helper: Helper,
+    pub state: HelperState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HelperState {
+    Planned,
+    /// The API server would accept the helper pod.
+    Accepted,
+    /// The API server would reject the helper pod, for this reason.
+    Denied(Why),
+    /// The helper pod has run, and its Job was removed.
+    Used,
+}
+
+/// Why planned helper pods were not created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HelpersNotCreated {
+    DryRun,
+    Denied,
+    Declined,
+    NoTerminal,
+}

@@ -1,0 +1,38 @@
+//! The token with which the user accepts one specific loss of data.
+
+use serde::{Deserialize, Serialize};
+
+/// The value of `--accept-data-loss` that identifies one specific loss and matches no other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct LossToken(pub String);
+
+impl LossToken {
+    /// Joins several losses into one value for the command line.
+    #[must_use]
+    pub fn join<'a>(losses: impl IntoIterator<Item = &'a Self>) -> Self {
+        Self(
+            losses
+                .into_iter()
+                .map(|loss| loss.0.as_str())
+                .collect::<Vec<_>>()
+                .join("+"),
+        )
+    }
+
+    /// The individual losses in this value.
+    pub fn parts(&self) -> impl Iterator<Item = &str> {
+        self.0.split('+')
+    }
+
+    /// Whether both values name the same losses, in any order. A value that names more than is lost
+    /// does not match: it was meant for another state.
+    #[must_use]
+    pub fn is_same_loss(&self, loss: &Self) -> bool {
+        let is_subset = |one: &Self, other: &Self| {
+            one.parts()
+                .all(|part| other.parts().any(|other_part| other_part == part))
+        };
+        is_subset(self, loss) && is_subset(loss, self)
+    }
+}

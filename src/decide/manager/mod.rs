@@ -1,0 +1,118 @@
+//! Answers what differs between a cluster of mariadb-operator and a plain StatefulSet. Operations
+//! do not read the manager of a snapshot themselves: they ask this module.
+
+pub mod conditions;
+pub mod rebuild;
+pub mod refusals;
+pub mod replica_backup;
+pub mod rollout;
+
+use crate::model::manager::Operator;
+use crate::model::operator::{ClusterMode, OperatorControls, OperatorView};
+use crate::model::snapshot::Snapshot;
+
+/// The operator whose `MariaDB` object owns the StatefulSet.
+fn owning_operator(snapshot: &Snapshot) -> Option<&Operator> {
+    snapshot
+        .objects
+        .manager
+        .operator()
+        .filter(|operator| operator.owns_stateful_set)
+}
+
+/// Spec and status of the `MariaDB` object that owns the StatefulSet. `None`: there is none, or it
+/// could not be read.
+pub fn mariadb_object(snapshot: &Snapshot) -> Option<&OperatorView> {
+    owning_operator(snapshot)?.view.known().ok()
+}
+
+/// Whether mariadb-operator sets `read_only`, the sources of replicas and the selectors of
+/// Services. Otherwise the operation does.
+#[must_use]
+pub fn manager_sets_roles(snapshot: &Snapshot) -> bool {
+    mariadb_object(snapshot).is_some()
+}
+
+/// Whether mariadb-operator may write the role labels of pods.
+#[must_use]
+pub fn manager_sets_labels(snapshot: &Snapshot) -> bool {
+    snapshot.objects.manager.operator().is_some()
+}
+
+/// Whether mariadb-operator bootstraps this cluster itself. If so, its start program supports a
+/// bootstrap, and it restores `replicas` afterwards.
+#[must_use]
+pub fn manager_bootstraps(snapshot: &Snapshot) -> bool {
+    snapshot.objects.manager.operator_view().is_some()
+}
+
+/// The current settings that limit what mariadb-operator may do. `None`: no `MariaDB` object was
+/// read.
+#[must_use]
+pub fn operator_settings(snapshot: &Snapshot) -> Option<OperatorControls> {
+    snapshot
+        .objects
+        .manager
+        .operator_view()
+        .map(OperatorControls::from_view)
+}
+
+/// The number of members in the `MariaDB` object, which is known even while the StatefulSet is
+/// scaled to 0.
+#[must_use]
+pub fn declared_members(snapshot: &Snapshot) -> Option<u32> {
+    mariadb_object(snapshot).map(|view| view.spec.replicas)
+}
+
+/// The topology in the `MariaDB` object, which is known even while no server responds.
+#[must_use]
+pub fn declared_mode(snapshot: &Snapshot) -> Option<ClusterMode> {
+    mariadb_object(snapshot).map(|view| view.spec.mode)
+}
+
+/// The field in which the user sets how long a server may take to shut down.
+#[must_use]
+pub fn grace_period_field(snapshot: &Snapshot) -> String {
+    match mariadb_object(snapshot) {
+        Some(view) => format!(
+            "spec.terminationGracePeriodSeconds of MariaDB {}, if its version supports that",
+            view.name
+        ),
+        None => format!(
+            "spec.template.spec.terminationGracePeriodSeconds of StatefulSet {}",
+            snapshot.target.name
+        ),
+    }
+}
+
+/// The primary cluster, if mariadb-operator runs this cluster as its standby.
+#[must_use]
+pub fn primary_cluster(snapshot: &Snapshot) -> Option<&str> {
+    let view = mariadb_object(snapshot)?;
+    view.spec
+        .primary_cluster
+        .as_deref()
+        .filter(|primary| *primary != view.name)
+}
+
+/// The `PointInTimeRecovery` object with which mariadb-operator archives the binary logs.
+#[must_use]
+pub fn binary_log_archive(snapshot: &Snapshot) -> Option<&str> {
+    mariadb_object(snapshot)?.spec.binary_log_archive.as_deref()
+}
+
+/// Whether an operator owns the StatefulSet, and its object was read.
+pub fn is_operator_readable(snapshot: &Snapshot) -> bool {
+    mariadb_object(snapshot).is_some()
+}
+
+/// Whether an operator owns the StatefulSet, and its object cannot be read now.
+pub fn is_operator_unreadable(snapshot: &Snapshot) -> bool {
+    snapshot
+        .objects
+        .stateful_set
+        .owner
+        .as_ref()
+        .is_some_and(|owner| owner.operator_api_group().is_some())
+        && mariadb_object(snapshot).is_none()
+}

@@ -1,0 +1,108 @@
+//! The rebuild of a replica that mariadb-operator manages.
+
+use crate::decide::finding::NextCommand;
+use crate::decide::manager::replica_backup::missing_template_refusal;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::mariadb_object;
+use super::rollout::is_rolling_out;
+
+/// Refuses the rebuild of a replica if mariadb-operator has to be suspended first, or would rebuild
+/// the replica itself.
+pub fn operator_rebuild_refusal(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    new_volume: bool,
+    primary: Ordinal,
+) -> Option<Refusal> {
+    let view = mariadb_object(snapshot)?;
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    let refuse = |summary: String| Refusal::new(&CANNOT_REBUILD_REPLICA, summary);
+
+    if new_volume {
+        let because = format!(
+            "spec.replication.replica.recovery.enabled of MariaDB {}: must be true",
+            view.name
+        );
+        let change = r#"{"spec":{"replication":{"replica":{"recovery":{"enabled":true}}}}}"#;
+        let patch = format!(
+            "patch mariadbs.{} {} --type=merge -p {change}",
+            view.group.name(),
+            view.name
+        );
+        let summary = format!("mariadb-operator creates new volumes for replicas of {name} itself");
+        return Some(missing_template_refusal(snapshot, view).unwrap_or_else(|| {
+            refuse(summary)
+                .with_evidence([because])
+                .suggest_kubectl(&patch)
+        }));
+    }
+
+    if view.spec.is_suspended {
+        return None;
+    }
+
+    if view.spec.primary_index.is_some()
+        && view.spec.primary_index != view.status.current_primary_index
+    {
+        let primary_pod = snapshot.pod_name(primary);
+        let summary = format!(
+            "mariadb-operator is moving the primary of {name}, and waits for {pod} without a time limit"
+        );
+        let read_only_hint = format!(
+            "{primary_pod}, the primary, stays read-only until then: the second command makes it writable again"
+        );
+        let mut refusal = refuse(summary)
+            .with_evidence([read_only_hint])
+            .suggest_plugin(&format!("suspend {name}"));
+        refusal.suggested_commands.push(NextCommand::sql_write(
+            name,
+            &primary_pod,
+            "SET GLOBAL read_only = OFF",
+        ));
+        return Some(
+            refusal
+                .suggest_plugin(&format!("rebuild {pod}"))
+                .suggest_plugin(&format!("unsuspend {name}")),
+        );
+    }
+
+    let (summary, because) = if is_rolling_out(snapshot) {
+        let revision = format!(
+            "status.updateRevision: {}",
+            snapshot.objects.stateful_set.update_revision
+        );
+        (
+            format!(
+                "mariadb-operator is replacing the pods of {name}, and may restart {pod} meanwhile"
+            ),
+            revision,
+        )
+    } else if view.spec.recovers_replicas {
+        let setting = format!(
+            "spec.replication.replica.recovery.enabled of MariaDB {}: true",
+            view.name
+        );
+        (
+            format!(
+                "mariadb-operator rebuilds replicas of {name} itself, perhaps at the same time"
+            ),
+            setting,
+        )
+    } else {
+        return None;
+    };
+
+    let refusal = refuse(summary)
+        .with_evidence([because])
+        .suggest_plugin(&format!("suspend {name}"));
+    Some(
+        refusal
+            .suggest_plugin(&format!("rebuild {pod}"))
+            .suggest_plugin(&format!("unsuspend {name}")),
+    )
+}

@@ -1,0 +1,273 @@
+//! Reads the image and the partition from the object that defines them: the StatefulSet, or the
+//! `MariaDB` object from which mariadb-operator creates it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::age::format_age;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::model::kubernetes::{Pod, UpdateStrategy};
+use crate::model::operator::OperatorView;
+use crate::model::snapshot::Snapshot;
+
+use super::{mariadb_object, owning_operator};
+
+/// The only update strategy of the operator that respects a partition (observed with 25.10.4).
+const PARTITIONED_STRATEGY: &str = "RollingUpdate";
+
+impl RolloutSettings {
+    /// The current image and partition. `None`: the update strategy is `OnDelete`, which has no
+    /// partition.
+    #[must_use]
+    pub fn from_snapshot(snapshot: &Snapshot) -> Option<Self> {
+        let set = &snapshot.objects.stateful_set;
+        if let Some(view) = mariadb_object(snapshot) {
+            let image = view
+                .spec
+                .image
+                .clone()
+                .unwrap_or_else(|| set.layout.image.clone());
+            return Some(Self {
+                image,
+                partition: view.spec.partition.unwrap_or(0),
+                operator_strategy: Some(operator_update_strategy(view).to_owned()),
+            });
+        }
+
+        let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else {
+            return None;
+        };
+        Some(Self {
+            image: set.layout.image.clone(),
+            partition,
+            operator_strategy: None,
+        })
+    }
+
+    /// A copy in which pods below the index `partition` keep their revision.
+    #[must_use]
+    pub fn with_partition(&self, partition: u32) -> Self {
+        let operator_strategy = self
+            .operator_strategy
+            .as_ref()
+            .map(|_| PARTITIONED_STRATEGY.to_owned());
+        Self {
+            image: self.image.clone(),
+            partition,
+            operator_strategy,
+        }
+    }
+
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let strategy = self
+            .operator_strategy
+            .as_ref()
+            .map_or_else(String::new, |strategy| {
+                format!(", updateStrategy {strategy}")
+            });
+        format!(
+            "image {}, partition {}{strategy}",
+            self.image, self.partition
+        )
+    }
+}
+
+fn operator_update_strategy(view: &OperatorView) -> &str {
+    view.spec
+        .update_strategy
+        .as_deref()
+        .unwrap_or("ReplicasFirstPrimaryLast")
+}
+
+/// Describes a change that the operator has not applied to the StatefulSet yet. The text follows
+/// "waiting: ".
+#[must_use]
+pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
+    let view = mariadb_object(snapshot)?;
+    let desired = RolloutSettings::from_snapshot(snapshot)?;
+    let set = &snapshot.objects.stateful_set;
+    let is_partition_applied = match (&desired.operator_strategy, set.update_strategy) {
+        (Some(strategy), UpdateStrategy::RollingUpdate { partition }) => {
+            strategy == PARTITIONED_STRATEGY && partition == desired.partition
+        }
+        (Some(strategy), UpdateStrategy::OnDelete) => strategy != PARTITIONED_STRATEGY,
+        (None, _) => true,
+    };
+    let is_applied = set.layout.image == desired.image && is_partition_applied;
+
+    (!is_applied).then(|| {
+        format!(
+            "mariadb-operator has not applied the last change to the StatefulSet yet: {}",
+            view.describe_status()
+        )
+    })
+}
+
+/// Returns the current image and partition.
+///
+/// # Errors
+/// Kubernetes or the operator would not respect a partition, or would replace several pods at once.
+pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSettings, Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let name = &set.name;
+    if let Some(view) = mariadb_object(snapshot)
+        && let Some(refusal) = operator_rollout_refusal(snapshot, view)
+    {
+        return Err(refusal);
+    }
+
+    let Some(rollout) = RolloutSettings::from_snapshot(snapshot) else {
+        let summary = format!(
+            "{name} has the update strategy OnDelete: any pod that restarts would get the new image"
+        );
+        let refusal = Refusal::new(&rules::NO_PARTITION_CONTROL, summary)
+            .with_evidence(["spec.updateStrategy.type: OnDelete".to_owned()]);
+
+        // Otherwise Kubernetes would replace them all at once, by readiness alone.
+        let is_outdated = |pod: &&Pod| {
+            pod.revision
+                .as_ref()
+                .is_some_and(|revision| *revision != set.update_revision)
+        };
+        let outdated_pod = snapshot
+            .members
+            .values()
+            .filter_map(|member| member.pod.as_ref())
+            .rfind(is_outdated);
+
+        return Err(match outdated_pod {
+            Some(pod) => {
+                let advice = format!(
+                    "{} has an older revision: replace such pods, one at a time, before you change the strategy",
+                    pod.name
+                );
+                refusal
+                    .with_evidence([advice])
+                    .suggest_plugin(&format!("can-stop {}", pod.name))
+                    .suggest_kubectl(&format!("delete pod {}", pod.name))
+            }
+            None => {
+                let change = r#"{"spec":{"updateStrategy":{"type":"RollingUpdate","rollingUpdate":{"partition":0}}}}"#;
+                refusal.suggest_kubectl(&format!("patch sts {name} --type merge -p {change}"))
+            }
+        });
+    };
+
+    if let Some(max_unavailable) = set
+        .max_unavailable
+        .as_ref()
+        .filter(|max_unavailable| *max_unavailable != "1")
+    {
+        let summary = format!("{name} lets Kubernetes replace several pods at once");
+        let change = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"maxUnavailable":null}}}}"#;
+        return Err(Refusal::new(&rules::NO_PARTITION_CONTROL, summary)
+            .with_evidence([format!(
+                "spec.updateStrategy.rollingUpdate.maxUnavailable: {max_unavailable}"
+            )])
+            .suggest_kubectl(&format!("patch sts {name} --type merge -p {change}")));
+    }
+
+    Ok(rollout)
+}
+
+/// Refuses if the operator would not apply a change of its `MariaDB` object, or if a MaxScale moves
+/// the primary.
+fn operator_rollout_refusal(snapshot: &Snapshot, view: &OperatorView) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let refuse = |summary: String| Some(Refusal::new(&rules::NO_PARTITION_CONTROL, summary));
+
+    if view.spec.is_suspended {
+        let summary =
+            format!("mariadb-operator is suspended for {name}: it would not apply the image");
+        return refuse(summary).map(|refusal| refusal.suggest_plugin(&format!("unsuspend {name}")));
+    }
+
+    if operator_update_strategy(view) == "Never" {
+        let because = format!("spec.updateStrategy.type of MariaDB {}: Never", view.name);
+        let change = r#"{"spec":{"updateStrategy":{"type":"ReplicasFirstPrimaryLast"}}}"#;
+        return refuse(format!(
+            "mariadb-operator is configured never to change the StatefulSet {name}"
+        ))
+        .map(|refusal| {
+            refusal.with_evidence([because]).suggest_kubectl(&format!(
+                "patch mariadbs.{} {} --type merge -p {change}",
+                view.group.name(),
+                view.name
+            ))
+        });
+    }
+
+    if view.spec.max_scale_ref.is_some() {
+        return refuse(format!(
+            "a MaxScale moves the primary of {name}: that is not supported"
+        ));
+    }
+
+    None
+}
+
+/// Whether a restarted pod would get another revision. If pods are replaced by hand or by an
+/// operator, the StatefulSet keeps its old revision in `status.currentRevision`, so the pods
+/// themselves are checked.
+pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
+    let set = &snapshot.objects.stateful_set;
+    if set.update_strategy == UpdateStrategy::OnDelete {
+        let pods = snapshot
+            .members
+            .values()
+            .filter_map(|member| member.pod.as_ref());
+        return pods
+            .filter_map(|pod| pod.revision.as_ref())
+            .any(|revision| *revision != set.update_revision);
+    }
+
+    set.current_revision != set.update_revision
+}
+
+/// A sentence about the newest known backup. After an upgrade to a newer series, only a backup
+/// restores the old state.
+pub fn backup_status_note(snapshot: &Snapshot) -> String {
+    let name = &snapshot.target.name;
+    let Some(operator) = owning_operator(snapshot) else {
+        return format!(
+            "It is unknown whether {name} has a backup: make one, and test that it can be restored."
+        );
+    };
+
+    match operator.backups.known() {
+        Err(why) => format!("The backups of {name} could not be read: {why}"),
+        Ok(backups) => {
+            let newest = backups
+                .iter()
+                .filter_map(|backup| Some((backup.last_success()?, backup)))
+                .max_by_key(|(at, _)| *at);
+            match newest {
+                Some((at, backup)) => {
+                    let kind = backup.kind.kind_name();
+                    let ago = format_age(snapshot.taken_at, at);
+                    format!(
+                        "The newest backup of {name} that is known to have succeeded is {kind} {}, {ago} ago.",
+                        backup.name
+                    )
+                }
+                None => format!("No backup of {name} is known to have succeeded."),
+            }
+        }
+    }
+}
+
+/// The settings that decide which pods run which image during a rolling update.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RolloutSettings {
+    /// The image of the database container in the pod template.
+    pub image: String,
+    /// Pods with an ordinal below `ordinals.start + partition` keep their revision.
+    pub partition: u32,
+    /// `spec.updateStrategy.type` of the `MariaDB` object. `None`: no operator manages the
+    /// StatefulSet.
+    #[serde(default)]
+    #[serde(rename = "strategy")]
+    pub operator_strategy: Option<String>,
+}

@@ -1,0 +1,276 @@
+//! Checks whether the volume of a rebuilt member can be reached, and replaces it if it was lost
+//! with its node.
+
+use std::collections::BTreeMap;
+
+use crate::decide::data_volume::data_node;
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::volumes as rules;
+use crate::model::fact::Why;
+use crate::model::kubernetes::{Claim, NodeReady, OUT_OF_SERVICE_TAINT};
+use crate::model::member_lookup::member_pod;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+/// The uids of PVCs, by name.
+pub type ClaimUids = BTreeMap<String, String>;
+
+/// Whether a node is available.
+enum NodeAvailability {
+    /// The node is proven to be off for good (safety F1). Holds the evidence.
+    Lost(String),
+    /// The node may be back in a minute, and its servers may still run.
+    NotReady,
+    Ready,
+}
+
+fn node_availability(snapshot: &Snapshot, name: &str) -> Result<NodeAvailability, Why> {
+    let nodes = snapshot.objects.nodes.known().map_err(Clone::clone)?;
+    let Some(node) = nodes.iter().find(|node| node.name == name) else {
+        return Ok(NodeAvailability::Lost(format!(
+            "node {name}: it no longer exists"
+        )));
+    };
+
+    if node.is_out_of_service() {
+        return Ok(NodeAvailability::Lost(format!(
+            "taint of node {name}: {OUT_OF_SERVICE_TAINT}"
+        )));
+    }
+
+    Ok(if node.ready == NodeReady::Yes {
+        NodeAvailability::Ready
+    } else {
+        NodeAvailability::NotReady
+    })
+}
+
+fn member_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<&Claim>, Why> {
+    let all_claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let names: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    Ok(all_claims
+        .iter()
+        .filter(|claim| names.contains(&claim.name))
+        .collect())
+}
+
+/// The nodes of the member: that of its pod, and those of its volumes.
+fn member_nodes(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Why> {
+    let mut node_names =
+        Vec::from_iter(member_pod(snapshot, ordinal).and_then(|pod| pod.node.clone()));
+    for claim in member_claims(snapshot, ordinal)? {
+        if let Some(node) = data_node(snapshot, claim) {
+            node_names.push(node.clone());
+        }
+    }
+    Ok(node_names)
+}
+
+/// Checks that the old volume can be reached, for a rebuild without `--new-volume`. Returns no
+/// PVCs, because none is replaced.
+pub fn ensure_volume_reachable(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<Result<ClaimUids, Refusal>, Why> {
+    let name = snapshot.pod_name(ordinal);
+    // Without permission to read nodes, a lost node shows only as a helper pod that cannot be
+    // scheduled.
+    let nodes = if snapshot.objects.nodes.known().is_ok() {
+        member_nodes(snapshot, ordinal)?
+    } else {
+        Vec::new()
+    };
+
+    for node in nodes {
+        match node_availability(snapshot, &node)? {
+            NodeAvailability::Ready => {}
+            NodeAvailability::Lost(proof)
+                if !member_claims(snapshot, ordinal)?
+                    .iter()
+                    .any(|claim| data_node(snapshot, claim) == Some(&node)) =>
+            {
+                let summary = format!(
+                    "the pod {name} is still bound to its node {node}, which is gone; its volume is not known to be there"
+                );
+                let refusal =
+                    Refusal::new(&rules::NODE_UNAVAILABLE, summary).with_evidence([proof]);
+                return Ok(Err(refusal.suggest_kubectl(&format!("describe pod {name}"))));
+            }
+            NodeAvailability::Lost(proof) => {
+                let summary = format!(
+                    "the volume of {name} is lost with its node {node}: it needs a new one"
+                );
+                let refusal =
+                    Refusal::new(&rules::NODE_UNAVAILABLE, summary).with_evidence([proof]);
+                return Ok(Err(
+                    refusal.suggest_plugin(&format!("rebuild {name} --new-volume"))
+                ));
+            }
+            NodeAvailability::NotReady => return Ok(Err(node_not_ready_refusal(&name, &node))),
+        }
+    }
+
+    Ok(Ok(ClaimUids::new()))
+}
+
+/// Finds the PVCs that were lost with their node, for a rebuild with `--new-volume`.
+pub fn find_lost_claims(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<Result<ClaimUids, Refusal>, Why> {
+    let name = snapshot.pod_name(ordinal);
+    let mut lost_claims = ClaimUids::new();
+    for claim in member_claims(snapshot, ordinal)? {
+        let Some(node) = data_node(snapshot, claim) else {
+            continue;
+        };
+        match node_availability(snapshot, node)? {
+            NodeAvailability::Ready => {}
+            NodeAvailability::NotReady => return Ok(Err(node_not_ready_refusal(&name, node))),
+            NodeAvailability::Lost(_) if claim.provisioner.is_none() => {
+                let class = claim
+                    .storage_class
+                    .as_deref()
+                    .unwrap_or("its storage class");
+                let summary = format!(
+                    "no new volume would be created for PVC {}: {class} has no provisioner",
+                    claim.name
+                );
+                return Ok(Err(Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary)
+                    .with_evidence([format!(
+                        "annotation volume.kubernetes.io/storage-provisioner of PVC {}: none",
+                        claim.name
+                    )])
+                    .suggest_kubectl(&format!("get pvc {} -o yaml", claim.name))));
+            }
+            NodeAvailability::Lost(_) => {
+                lost_claims.insert(claim.name.clone(), claim.uid.clone());
+            }
+        }
+    }
+
+    if let Some(node) = member_pod(snapshot, ordinal).and_then(|pod| pod.node.as_deref())
+        && let NodeAvailability::Ready = node_availability(snapshot, node)?
+    {
+        lost_claims.clear();
+    }
+
+    if lost_claims.is_empty() {
+        let summary = format!(
+            "no volume of {name} is lost with its node, so it can be rebuilt on the old one"
+        );
+        let evidence = member_claims(snapshot, ordinal)?.into_iter().map(|claim| {
+            let node = data_node(snapshot, claim).map_or("none is known", String::as_str);
+            format!("node of PVC {}: {node}", claim.name)
+        });
+        let evidence: Vec<String> = evidence.collect();
+        let refusal = Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary).with_evidence(evidence);
+        return Ok(Err(refusal.suggest_plugin(&format!("rebuild {name}"))));
+    }
+
+    Ok(Ok(lost_claims))
+}
+
+fn node_not_ready_refusal(name: &str, node: &str) -> Refusal {
+    let summary = format!(
+        "the node {node} with the data of {name} does not respond; that does not prove that it is lost"
+    );
+    Refusal::new(&rules::NODE_UNAVAILABLE, summary)
+        .with_evidence([format!(
+            "node {node}: NotReady. Add the taint only when you know that the machine is off"
+        )])
+        .suggest_kubectl(&format!("describe node {node}"))
+        .suggest_kubectl(&format!(
+            "taint node {node} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute"
+        ))
+}
+
+/// The steps that replace the lost PVCs. Kubernetes keeps a PVC as long as a pod on a node uses it,
+/// and the StatefulSet creates a new one together with the next pod.
+pub fn delete_lost_claims_steps(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    lost_claims: &ClaimUids,
+) -> Result<Vec<Step>, Why> {
+    let claims = member_claims(snapshot, ordinal)?;
+    let to_delete = claims.iter().filter(|claim| {
+        lost_claims.get(&claim.name) == Some(&claim.uid) && claim.deletion_timestamp.is_none()
+    });
+
+    Ok(to_delete
+        .map(|claim| {
+            let description =
+                format!("delete PVC {} of the lost volume: the StatefulSet creates a new one with the next pod", claim.name);
+            let action = Action::DeletePvc { name: claim.name.clone(), uid: claim.uid.clone() };
+            Step::new(format!("replace {}", claim.name), description, action).into_irreversible()
+        })
+        .collect())
+}
+
+/// Refuses if the node of a PVC that would be deleted is back, so that its data is not lost.
+pub fn node_returned_refusal(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    lost_claims: &ClaimUids,
+) -> Result<Option<Refusal>, Why> {
+    for claim in member_claims(snapshot, ordinal)?
+        .into_iter()
+        .filter(|claim| claim.deletion_timestamp.is_none())
+    {
+        if lost_claims.get(&claim.name) == Some(&claim.uid)
+            && let Some(node) = data_node(snapshot, claim)
+            && !matches!(
+                node_availability(snapshot, node)?,
+                NodeAvailability::Lost(_)
+            )
+        {
+            let name = snapshot.pod_name(ordinal);
+            let summary = format!("the node {node} is back, and with it the volume of {name}");
+            return Ok(Some(
+                Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary)
+                    .suggest_plugin(&format!("rebuild {name}")),
+            ));
+        }
+    }
+    Ok(None)
+}
+
+/// Checks that every lost PVC has been replaced by a new one.
+pub fn ensure_claims_replaced(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    lost_claims: &ClaimUids,
+) -> Result<(), String> {
+    if lost_claims.is_empty() {
+        return Ok(());
+    }
+
+    let current_claims = member_claims(snapshot, ordinal).map_err(|why| why.to_string())?;
+    match lost_claims.iter().find(|(name, uid)| {
+        !current_claims
+            .iter()
+            .any(|claim| claim.name == **name && claim.uid != **uid)
+    }) {
+        Some((name, _)) => Err(format!("there is no new PVC {name} yet")),
+        None => Ok(()),
+    }
+}
+
+pub fn reclaim_policy_note(snapshot: &Snapshot, lost_claims: &ClaimUids) -> Option<String> {
+    let claims = snapshot.objects.claims.known().ok()?;
+    let old_volumes: Vec<&str> = claims
+        .iter()
+        .filter(|claim| lost_claims.get(&claim.name) == Some(&claim.uid))
+        .filter_map(|claim| claim.volume_name.as_deref())
+        .collect();
+
+    (!old_volumes.is_empty()).then(|| {
+        format!(
+            "The reclaim policy of the old volume {} decides what becomes of it: with Retain it stays, and can be read if the node comes \
+             back.",
+            old_volumes.join(", ")
+        )
+    })
+}

@@ -1,0 +1,193 @@
+//! Steps around a switchover that mariadb-operator performs in a replication cluster.
+//!
+//! While the operator creates its replication account on the new primary, no replica is connected
+//! yet. The new primary therefore waits for an acknowledgement until `rpl_semi_sync_master_timeout`
+//! expires: 10 s by default, during which no client can write (observed with 25.10.4). That
+//! variable is lowered before the switchover, and restored afterwards.
+
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, verify_replicas_follow, verify_still_primary,
+};
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::manager::mariadb_object;
+
+/// How long the new primary waits for an acknowledgement during a switchover by mariadb-operator.
+pub const LOWERED_SEMI_SYNC_TIMEOUT_MS: u64 = 50;
+
+impl ExpectedTopology {
+    /// If `ordinal` is the primary of a mariadb-operator cluster: the step that promotes another
+    /// server before it stops, and the resulting formation. Prefers a server that is not in
+    /// `pending_restarts`, then the lowest ordinal (safety D3). Without this step the operator
+    /// would fail over during the restart, when an acknowledged row may not be on any other server
+    /// yet.
+    #[must_use]
+    pub fn operator_switchover_before_stop(
+        self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        pending_restarts: &[Ordinal],
+    ) -> Option<(Self, Step)> {
+        let Self::Replication { primary, .. } = self else {
+            return None;
+        };
+        mariadb_object(snapshot).filter(|_| primary == ordinal)?;
+
+        let mut others: Vec<Ordinal> = snapshot
+            .objects
+            .stateful_set
+            .desired_ordinals()
+            .filter(|other| *other != ordinal)
+            .collect();
+        others.sort_by_key(|other| (pending_restarts.contains(other), *other));
+        let to = *others.first()?;
+
+        let new_primary = snapshot.pod_name(to);
+        let old_primary = snapshot.pod_name(ordinal);
+        let description = format!(
+            "have mariadb-operator promote {new_primary}, because the primary {old_primary} is replaced next"
+        );
+        let step = Step::new(
+            format!("make {new_primary} the primary"),
+            description,
+            Action::OperatorSwitchover { to },
+        );
+
+        Some((
+            Self::Replication {
+                primary: to,
+                was_writable: true,
+            },
+            step,
+        ))
+    }
+
+    /// The warning shown before mariadb-operator moves the primary. The operator first makes the
+    /// new primary writable, and then sets the replicas to the position that it has reached by
+    /// then. Its Service points to the new primary only afterwards. (Observed with 25.10.4: with
+    /// clients that wrote to the pods directly, one replica lost 436 acknowledged rows, with both
+    /// threads running and no lag.)
+    #[must_use]
+    pub fn operator_switchover_warning(
+        self,
+        snapshot: &Snapshot,
+        pending_restarts: &[Ordinal],
+    ) -> Option<String> {
+        let view = mariadb_object(snapshot)?;
+        self.primary()
+            .filter(|primary| pending_restarts.contains(primary))?;
+        Some(format!(
+            "Clients must connect through the Service {}-primary. While mariadb-operator promotes the new primary, which takes about a \
+             second, a write that reaches it in another way may be missing on a replica, and nothing shows that.",
+            view.name
+        ))
+    }
+
+    /// The step that makes a restarted replica of mariadb-operator read-only. It starts writable
+    /// because its configuration does not set `read_only`. The operator corrects that only if it
+    /// checks before replication runs (observed with 25.10.4: writable for six minutes, until the
+    /// test ended).
+    pub fn make_replica_read_only_step(
+        self,
+        snapshot: &Snapshot,
+        was_restarted: impl Fn(&Ordinal) -> bool,
+    ) -> Option<Step> {
+        let Self::Replication {
+            primary,
+            was_writable,
+        } = self
+        else {
+            return None;
+        };
+        let view = mariadb_object(snapshot)?;
+
+        // A server that is about to be promoted stays writable.
+        let has_no_pending_switchover = view.status.current_primary_index == Some(primary)
+            && view.spec.primary_index.is_none_or(|index| index == primary);
+        let is_primary_stable = has_no_pending_switchover
+            && verify_replicas_follow(snapshot, primary).is_ok()
+            && verify_still_primary(snapshot, primary, was_writable).is_ok();
+
+        let is_writable = |ordinal: &Ordinal| {
+            responding_server(snapshot, *ordinal)
+                .is_some_and(|server| !server.read_only && !server.channels.is_empty())
+        };
+        let ordinal = snapshot
+            .objects
+            .stateful_set
+            .desired_ordinals()
+            .find(|ordinal| {
+                is_primary_stable
+                    && *ordinal != primary
+                    && was_restarted(ordinal)
+                    && is_writable(ordinal)
+            })?;
+
+        let pod = snapshot.pod_name(ordinal);
+        let description = format!(
+            "make {pod} read-only: it is a replica, and mariadb-operator has not done that since its restart"
+        );
+        Some(Step {
+            skips_confirmation: true,
+            ..Step::new(
+                format!("close {pod}"),
+                description,
+                Action::MakeReadOnly { ordinal },
+            )
+        })
+    }
+}
+
+/// The server's `rpl_semi_sync_master_timeout`, if it has to be lowered before the operator
+/// promotes the server.
+#[must_use]
+pub fn semi_sync_timeout_to_lower(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u64> {
+    responding_server(snapshot, ordinal)?
+        .semi_sync_timeout_ms
+        .filter(|timeout_ms| *timeout_ms > LOWERED_SEMI_SYNC_TIMEOUT_MS)
+}
+
+/// The step that restores `rpl_semi_sync_master_timeout` if the plugin was killed before it did so.
+/// The original value is taken from the other servers, because the operator gives all of them the
+/// same one.
+pub fn restore_semi_sync_timeout_step(snapshot: &Snapshot) -> Option<Step> {
+    let view = mariadb_object(snapshot)?;
+    if view
+        .spec
+        .primary_index
+        .is_some_and(|wanted| Some(wanted) != view.status.current_primary_index)
+    {
+        return None;
+    }
+
+    let ordinals = || snapshot.objects.stateful_set.desired_ordinals();
+    let milliseconds = ordinals()
+        .filter_map(|ordinal| semi_sync_timeout_to_lower(snapshot, ordinal))
+        .max()?;
+    let is_lowered = |ordinal: &Ordinal| {
+        responding_server(snapshot, *ordinal)
+            .is_some_and(|server| server.semi_sync_timeout_ms == Some(LOWERED_SEMI_SYNC_TIMEOUT_MS))
+    };
+    let ordinal = ordinals().find(is_lowered)?;
+
+    let id = format!(
+        "restore rpl_semi_sync_master_timeout of {}",
+        snapshot.pod_name(ordinal)
+    );
+    let description = format!("{id}: set it back to {milliseconds} ms");
+    Some(Step {
+        skips_confirmation: true,
+        ..Step::new(
+            id,
+            description,
+            Action::SetSemiSyncTimeout {
+                ordinal,
+                milliseconds,
+            },
+        )
+    })
+}

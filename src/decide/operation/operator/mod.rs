@@ -1,0 +1,5 @@
+//! The operations that only a cluster of mariadb-operator has: `suspend`, `unsuspend`, and the
+//! `scale` that the operator performs. Its switchover is in [`super::switchover`].
+
+pub mod scale;
+pub mod suspension;

@@ -1,0 +1,196 @@
+//! Aborts a scale that mariadb-operator carries out. After a scale-out, the abort cancels what is
+//! not complete and removes the new replicas again. A scale-in ends where it is, because the volume
+//! of a removed replica prevents the operator from adding one there.
+
+use std::collections::BTreeSet;
+
+use crate::decide::manager;
+use crate::decide::manager::conditions::scale_blockers;
+use crate::decide::operation::checks::gates::{pod_outside_range, wait_for_controller};
+use crate::decide::operation::operator_settings;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::model::names::Ordinal;
+use crate::model::operator::OperatorView;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+use super::{
+    OPERATOR_BUSY_TIMEOUT, OperatorScale, cancel_scale_step, checks, delete_backup_claim_step,
+    suspended_operator_refusal,
+};
+
+/// The next step in the abort of a scale by mariadb-operator.
+pub fn plan_operator_scale_abort(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &OperatorScale,
+) -> Decision {
+    let Some(view) = manager::mariadb_object(snapshot) else {
+        return operator_settings::wait_for_operator_object();
+    };
+    if let Some(wait) = wait_for_controller(snapshot) {
+        return wait;
+    }
+
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let original = memo.original_range;
+    let requested = view.spec.replicas;
+
+    // Another client has changed `spec.replicas`, so it stays as it is.
+    if !is_own_replica_count(scale, requested, original) {
+        return Decision::Done;
+    }
+
+    let is_scale_out = scale.replicas > original.replicas;
+    // After a scale-out, a smaller number means that this abort is removing a new replica.
+    if current.replicas < requested || (current.replicas > requested && !is_scale_out) {
+        return single_step_decision(cancel_scale_step(snapshot, view, current, None));
+    }
+    if current.replicas > requested {
+        return wait_decision(
+            format!(
+                "mariadb-operator has not removed the replica yet: {}",
+                view.describe_status()
+            ),
+            SHUTDOWN_TIMEOUT,
+        );
+    }
+
+    if let Some(pod) = pod_outside_range(snapshot, current) {
+        return wait_decision(format!("{} is stopping", pod.name), SHUTDOWN_TIMEOUT);
+    }
+    if is_scale_out && current.replicas > original.replicas {
+        return remove_added_replicas(snapshot, memo, view, current);
+    }
+
+    finish_operator_scale_abort(snapshot, scale, view, original)
+}
+
+/// Whether `spec.replicas` of the `MariaDB` object has a value that this operation found or wrote.
+fn is_own_replica_count(scale: &OperatorScale, requested: u32, original: OrdinalRange) -> bool {
+    scale.written_replicas.contains(&requested) || requested == original.replicas
+}
+
+fn single_step_decision(step: Step) -> Decision {
+    Decision::Proceed(Plan {
+        steps: vec![step],
+        ..Plan::default()
+    })
+}
+
+fn remove_added_replicas(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    view: &OperatorView,
+    current: OrdinalRange,
+) -> Decision {
+    if view.spec.is_suspended {
+        return Decision::Refuse(suspended_operator_refusal(snapshot, view));
+    }
+
+    let newest = Ordinal(current.end() - 1);
+    if let Some(refusal) =
+        checks::operator_scale_in_refusal(snapshot, view, current, current.replicas - 1)
+    {
+        return Decision::Refuse(
+            refusal.suggest_plugin(&format!("operation abort {}", snapshot.target.name)),
+        );
+    }
+
+    // A pod that never became a replica may be removed, if the others are healthy without it.
+    let others_health = checks::current_replication_formation(snapshot)
+        .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::from([newest])));
+    if let Err(why) = others_health {
+        return wait_decision(why, OPERATOR_BUSY_TIMEOUT);
+    }
+    if let Some(why) = scale_blockers(snapshot, view).into_iter().next() {
+        return wait_decision(why, OPERATOR_BUSY_TIMEOUT);
+    }
+
+    let steps = (memo.original_range.replicas..current.replicas)
+        .rev()
+        .map(|remaining| {
+            let pod = snapshot.pod_name(Ordinal(current.start + remaining));
+            let action = Action::SetOperatorReplicas {
+                from: remaining + 1,
+                to: remaining,
+                failure_reason: None,
+            };
+            Step::new(
+                format!("remove {pod} again"),
+                format!("let mariadb-operator remove {pod} again; its volume stays"),
+                action,
+            )
+        });
+
+    Decision::Proceed(Plan {
+        steps: steps.collect(),
+        ..Plan::default()
+    })
+}
+
+/// Ends an abort once `spec.replicas` matches the StatefulSet and the operator's condition
+/// ScaledOut confirms that.
+fn finish_operator_scale_abort(
+    snapshot: &Snapshot,
+    scale: &OperatorScale,
+    view: &OperatorView,
+    original: OrdinalRange,
+) -> Decision {
+    let pending_scale_out = view
+        .status
+        .condition("ScaledOut")
+        .filter(|condition| condition.status != Some(true) && !view.spec.is_suspended);
+    if let Some(condition) = pending_scale_out {
+        return wait_decision(
+            format!(
+                "mariadb-operator has not cancelled the scale-out yet: ScaledOut is {condition}"
+            ),
+            OPERATOR_BUSY_TIMEOUT,
+        );
+    }
+
+    // A PVC that is unknown or still in use is left where it is: the abort does not depend on it.
+    match delete_backup_claim_step(snapshot, view) {
+        Ok(Ok(Some(step))) if scale.highest_requested > original.replicas => {
+            single_step_decision(step)
+        }
+        _ => Decision::Done,
+    }
+}
+
+/// After a timeout, cancels a replica count that the operator has not applied yet: it would apply
+/// it later, while no command checks the result (safety B7). A new pod that could not be scheduled
+/// is cancelled for the same reason.
+pub fn cancel_unapplied_scale_step(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &OperatorScale,
+) -> Option<Step> {
+    let view = manager::mariadb_object(snapshot)?;
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    if !scale.written_replicas.contains(&view.spec.replicas) {
+        return None;
+    }
+
+    if view.spec.replicas != current.replicas {
+        return Some(cancel_scale_step(snapshot, view, current, None));
+    }
+
+    let newest = current
+        .ordinals()
+        .next_back()
+        .filter(|newest| newest.0 >= memo.original_range.end())?;
+    let pod = snapshot.members.get(&newest)?.pod.as_ref()?;
+    pod.unscheduled_reason.is_some().then(|| {
+        cancel_scale_step(
+            snapshot,
+            view,
+            current.with_replicas(current.replicas - 1),
+            None,
+        )
+    })
+}

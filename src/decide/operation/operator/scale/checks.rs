@@ -1,0 +1,269 @@
+//! Checks whether mariadb-operator would scale safely now. When it cannot, the operator does not
+//! wait: it lets the StatefulSet grow at once, and the new replica starts on an empty data
+//! directory, or on the data of an earlier replica.
+
+use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::manager::conditions::describe_condition;
+use crate::decide::manager::replica_backup::{
+    missing_template_refusal, scale_out_backup, scale_out_backup_claim, scale_out_backup_name,
+};
+use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::operation::checks::gates::reasons_against_stop;
+use crate::decide::operation::scale::steps::format_pod_names;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::operator::OperatorView;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+use super::OperatorScale;
+
+/// The formation of a replicating cluster, as the servers report it now: the operator may have
+/// moved the primary meanwhile.
+///
+/// # Errors
+/// There is no primary from which all others replicate.
+pub fn current_replication_formation(snapshot: &Snapshot) -> Result<ExpectedTopology, String> {
+    match Topology::from_snapshot(snapshot) {
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Ok(ExpectedTopology::Replication {
+            primary,
+            was_writable: true,
+        }),
+        _ => Err(
+            "the replicas do not all replicate from one primary of this StatefulSet now".to_owned(),
+        ),
+    }
+}
+
+/// The refusal if the operator cannot add a replica. Checked again before each one.
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn operator_scale_out_refusal(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    current: OrdinalRange,
+    replicas: u32,
+) -> Result<Option<Refusal>, Why> {
+    match missing_template_refusal(snapshot, view) {
+        Some(refusal) => Ok(Some(refusal)),
+        None => stale_claims_refusal(snapshot, current, replicas),
+    }
+}
+
+/// The refusal if the backup of an earlier scale-out has left something behind.
+///
+/// # Errors
+/// The PVCs or the backups are not known.
+pub fn leftover_backup_refusal(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+) -> Result<Option<Refusal>, Why> {
+    let name = &snapshot.target.name;
+    let backup_name = scale_out_backup_name(view);
+    let has_backup = scale_out_backup(snapshot, view)?.is_some();
+    let has_claim = scale_out_backup_claim(snapshot, view)?.is_some();
+    if !has_backup && !has_claim {
+        return Ok(None);
+    }
+
+    let summary = format!(
+        "left-over objects of an earlier scale-out of {name} would disturb the next backup"
+    );
+    let mut refusal = Refusal::new(&rules::OPERATOR_LEFTOVERS, summary);
+    if has_backup {
+        refusal = refusal.with_evidence([format!(
+            "PhysicalBackup {backup_name}: exists, and would be restored instead of a new backup"
+        )]);
+        refusal = refusal.suggest_kubectl(&format!(
+            "delete physicalbackups.{} {backup_name}",
+            view.group.name()
+        ));
+    }
+    if has_claim {
+        refusal = refusal.with_evidence([format!(
+            "PVC {backup_name}: exists, and may be on a node where the next backup cannot run"
+        )]);
+        refusal = refusal.suggest_kubectl(&format!("delete pvc {backup_name}"));
+    }
+
+    Ok(Some(refusal))
+}
+
+fn stale_claims_refusal(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    replicas: u32,
+) -> Result<Option<Refusal>, Why> {
+    let set = &snapshot.objects.stateful_set;
+    let new_ordinals = current.end()..current.with_replicas(replicas).end();
+    let claims = snapshot
+        .objects
+        .claims
+        .known()
+        .map_err(Clone::clone)?
+        .iter();
+    let stale_claims = claims.filter(|claim| {
+        set.ordinal_of_claim(&claim.name)
+            .is_some_and(|ordinal| new_ordinals.contains(&ordinal.0))
+    });
+    let evidence: Vec<String> = stale_claims
+        .map(|claim| format!("PVC {}: {}", claim.name, claim.phase))
+        .collect();
+    if evidence.is_empty() {
+        return Ok(None);
+    }
+
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "PVCs exist at the ordinals of new replicas of {name}, and mariadb-operator adds no replica there"
+    );
+    Ok(Some(
+        Refusal::new(&rules::OPERATOR_LEFTOVERS, summary)
+            .with_evidence(evidence)
+            .suggest_plugin(&format!("pvc prune {name}")),
+    ))
+}
+
+/// The refusal if a server that must stay would be removed, or if the operator would not remove
+/// any.
+pub fn operator_scale_in_refusal(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    current: OrdinalRange,
+    replicas: u32,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let is_removed = |ordinal: &Ordinal| {
+        current
+            .ordinals()
+            .skip(replicas as usize)
+            .any(|removed| removed == *ordinal)
+    };
+
+    let primary = match Topology::from_snapshot(snapshot) {
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Some(primary),
+        _ => None,
+    };
+    let primaries = [
+        primary,
+        view.spec.primary_index,
+        view.status.current_primary_index,
+    ];
+    if let Some(primary) = primaries.into_iter().flatten().find(is_removed) {
+        let pod = snapshot.pod_name(primary);
+        let summary = format!(
+            "{pod} is the primary of {name}, and would be removed: make another server the primary first"
+        );
+        let patch = format!(
+            r#"{{"spec":{{"replication":{{"primary":{{"podIndex":{}}}}}}}}}"#,
+            current.start
+        );
+        let refusal = Refusal::new(&rules::SERVER_NEEDED, summary).with_evidence([format!(
+            "spec.replication.primary.podIndex of MariaDB {} must name another server",
+            view.name
+        )]);
+        return Some(refusal.suggest_kubectl(&format!(
+            "patch mariadbs.{} {} --type=merge -p {patch}",
+            view.group.name(),
+            view.name
+        )));
+    }
+
+    (view.spec.update_strategy.as_deref() == Some("Never")).then(|| {
+        let summary =
+            format!("mariadb-operator is configured never to change the StatefulSet {name}, so it would remove no replica");
+        Refusal::new(&rules::OPERATOR_BUSY, summary)
+            .with_evidence([format!("spec.updateStrategy.type of MariaDB {}: Never", view.name)])
+            .suggest_plugin(&format!("status {name}"))
+    })
+}
+
+/// The reasons why `can-stop` would not let all removed replicas stop together. They leave one at a
+/// time, but the remaining servers must suffice.
+///
+/// # Errors
+/// A required fact is not known.
+pub fn reasons_against_removal(
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+    replicas: u32,
+) -> Result<Vec<String>, Why> {
+    let ordinals = current.ordinals().skip(replicas as usize).collect();
+    reasons_against_stop(
+        snapshot,
+        &StopScope {
+            ordinals,
+            includes_nodes: false,
+            tolerated_load: ToleratedLoad::Any,
+            leave_mode: LeaveMode::PossiblyAbrupt,
+        },
+    )
+}
+
+/// Why the operator's scale-out has failed, as the operator reports it. The backup may have failed
+/// although its condition is Complete.
+pub fn scale_out_failure(snapshot: &Snapshot, view: &OperatorView) -> Option<String> {
+    if let Some(condition) = view
+        .status
+        .condition("ScaledOut")
+        .filter(|condition| condition.reason.ends_with("Error"))
+    {
+        return Some(describe_condition(view, condition));
+    }
+
+    let backup = scale_out_backup(snapshot, view).ok().flatten()?;
+    let (_, why) = backup.last_failure()?;
+    Some(format!("PhysicalBackup {}: {why}", backup.name))
+}
+
+/// Describes what the operator is doing to add the next replica, as its conditions report it.
+pub fn describe_scale_out_progress(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> String {
+    let next_pod = format_pod_names(
+        snapshot,
+        current
+            .with_replicas(current.replicas + 1)
+            .ordinals()
+            .skip(current.replicas as usize),
+    );
+    let scaled_out = view
+        .status
+        .condition("ScaledOut")
+        .filter(|condition| condition.status == Some(false));
+    let Some(scaled_out) = scaled_out else {
+        return format!(
+            "mariadb-operator has not started to add {next_pod} yet: {}",
+            view.describe_status()
+        );
+    };
+
+    let backup_status = scale_out_backup(snapshot, view)
+        .ok()
+        .flatten()
+        .map(|backup| match &backup.complete_condition {
+            Some(complete) => format!("; PhysicalBackup {}: Complete is {complete}", backup.name),
+            None => format!("; PhysicalBackup {}: no status yet", backup.name),
+        });
+    let total_suffix = if scale.replicas > current.replicas + 1 {
+        format!(" (of {} in all)", scale.replicas)
+    } else {
+        String::new()
+    };
+
+    format!(
+        "mariadb-operator copies the data for {next_pod}{total_suffix}: ScaledOut is {scaled_out}{}",
+        backup_status.unwrap_or_default()
+    )
+}

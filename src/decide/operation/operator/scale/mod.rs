@@ -1,0 +1,692 @@
+//! Scales a replication cluster of mariadb-operator. `spec.replicas` of the `MariaDB` object
+//! changes by one, and changes again only when the servers, the StatefulSet and the operator's
+//! conditions confirm the last change. For a new replica, the operator takes a backup and restores
+//! it there. If anything would prevent that, the operation does not begin, or is cancelled.
+
+mod abort;
+mod checks;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::manager;
+use crate::decide::manager::conditions::{operator_busy_reasons, scale_blockers};
+use crate::decide::manager::replica_backup::{
+    scale_out_backup, scale_out_backup_claim, scale_out_backup_name,
+};
+use crate::decide::operation::checks::expected_topology::permanent_start_failure;
+use crate::decide::operation::checks::gates::{
+    pod_outside_range, require_complete_snapshot, wait_for_controller,
+};
+use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion_for;
+use crate::decide::operation::operator_settings;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::scale::ScaleRequest;
+use crate::decide::operation::scale::completion;
+use crate::decide::operation::scale::steps::{format_member_count, format_pod_names};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::decide::stop_record::ClusterStopRecord;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::operator::OperatorView;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+/// How long to wait for work of the operator that ends by itself: a rollout, a switchover, or
+/// reading its object.
+const OPERATOR_BUSY_TIMEOUT: Duration = SHUTDOWN_TIMEOUT;
+
+/// A change of the number of replicas that mariadb-operator carries out, as the journal stores it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OperatorScale {
+    /// The desired number of replicas.
+    pub replicas: u32,
+    /// Every value of `spec.replicas` that this operation may have written.
+    #[serde(rename = "told")]
+    pub written_replicas: Vec<u32>,
+    /// The highest number of replicas that this operation has requested. After a scale-out, a
+    /// leftover backup PVC belongs to this operation.
+    #[serde(rename = "reached")]
+    pub highest_requested: u32,
+    /// Why the last new replica was cancelled.
+    #[serde(default)]
+    #[serde(rename = "failed")]
+    pub cancel_reason: Option<String>,
+}
+
+impl Procedure for OperatorScale {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        decide_operator_scale(snapshot, memo, self)
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        completion::scale_completion(snapshot, false)
+    }
+
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        mut reverted: OperationSummary,
+    ) -> OperationSummary {
+        let name = &snapshot.target.name;
+        let replicas = snapshot.objects.stateful_set.replicas;
+        let original_replicas = memo.original_range.replicas;
+        if self.replicas < original_replicas && replicas < original_replicas {
+            reverted.message = format!(
+                "The scale of {name} was ended with {replicas} members: a replica that was removed returns only as a new one."
+            );
+        }
+
+        completion::with_kept_volumes(snapshot, reverted)
+    }
+
+    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, _begun: &[StartedStep]) -> Decision {
+        abort::plan_operator_scale_abort(snapshot, memo, self)
+    }
+
+    fn verify_two_checks(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+        aborting: bool,
+    ) -> Result<(), String> {
+        // An abort may remove a server that never became a replica.
+        if aborting {
+            Ok(())
+        } else {
+            checks::current_replication_formation(first)?.verify_two_checks(first, second)
+        }
+    }
+
+    fn revert_after_timeout(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        begun: &[StartedStep],
+    ) -> Option<Step> {
+        abort::cancel_unapplied_scale_step(snapshot, memo, self).filter(|_| !begun.is_empty())
+    }
+
+    fn desired_members(&self) -> Option<u32> {
+        Some(self.replicas)
+    }
+
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        if let Action::SetOperatorReplicas {
+            from,
+            to,
+            failure_reason,
+        } = &step.action
+        {
+            self.written_replicas = vec![*from, *to];
+            self.highest_requested = self.highest_requested.max(*to);
+            self.cancel_reason.clone_from(failure_reason);
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, _learned: &ActionResults, _aborting: bool) {
+        if let Action::SetOperatorReplicas { to, .. } = action {
+            self.written_replicas = vec![*to];
+        }
+    }
+
+    /// Also forgets the last failure, which the user has corrected by now.
+    fn adopt_external_changes(&mut self, snapshot: &Snapshot, _begun: &[StartedStep]) -> bool {
+        self.cancel_reason = None;
+        if let Some(view) = manager::mariadb_object(snapshot)
+            .filter(|view| !self.written_replicas.contains(&view.spec.replicas))
+        {
+            self.written_replicas = vec![view.spec.replicas];
+        }
+        false
+    }
+}
+
+/// Decides how a scale by mariadb-operator begins. `None`: no operator manages the cluster.
+pub fn begin_operator_scale(
+    request: &ScaleRequest,
+    snapshot: &Snapshot,
+) -> Result<Option<BeginDecision<OperatorScale>>, Why> {
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    manager::mariadb_object(snapshot)
+        .map(|view| check_and_begin_scale(snapshot, view, request.replicas, current))
+        .transpose()
+}
+
+fn check_and_begin_scale(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    replicas: u32,
+    current: OrdinalRange,
+) -> Result<BeginDecision<OperatorScale>, Why> {
+    let name = &snapshot.target.name;
+    if view.spec.replicas != current.replicas {
+        return Ok(BeginDecision::Refuse(pending_scale_refusal(
+            snapshot, view, current,
+        )));
+    }
+    if replicas == current.replicas {
+        return Ok(BeginDecision::NothingToDo(format!(
+            "{name} has {} already: there is nothing to do",
+            format_member_count(replicas)
+        )));
+    }
+    if view.spec.is_suspended {
+        return Ok(BeginDecision::Refuse(suspended_operator_refusal(
+            snapshot, view,
+        )));
+    }
+
+    require_complete_snapshot(snapshot)?;
+    let is_scale_out = replicas > current.replicas;
+    let refusal = if is_scale_out {
+        checks::operator_scale_out_refusal(snapshot, view, current, replicas)?.map_or_else(
+            || checks::leftover_backup_refusal(snapshot, view),
+            |refusal| Ok(Some(refusal)),
+        )?
+    } else {
+        checks::operator_scale_in_refusal(snapshot, view, current, replicas)
+    };
+    if let Some(refusal) = refusal {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let mut because = operator_busy_reasons(snapshot, view);
+    because.extend(ensure_replicas_healthy(snapshot).err());
+    if because.is_empty() && !is_scale_out {
+        because = checks::reasons_against_removal(snapshot, current, replicas)?;
+    }
+    if !because.is_empty() {
+        let summary = format!(
+            "{name} is not healthy, or mariadb-operator is changing it, so spec.replicas is not changed now"
+        );
+        let refusal = Refusal::new(&rules::OPERATOR_BUSY, summary)
+            .with_evidence(because)
+            .suggest_plugin(&format!("status {name}"));
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let scale = OperatorScale {
+        replicas,
+        written_replicas: vec![current.replicas],
+        highest_requested: current.replicas,
+        cancel_reason: None,
+    };
+    Ok(BeginDecision::from_snapshot(snapshot, scale))
+}
+
+/// The refusal while the operator has not completed an earlier change.
+fn pending_scale_refusal(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    current: OrdinalRange,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "mariadb-operator has not completed an earlier change of the number of replicas of {name}"
+    );
+    let condition_evidence = view
+        .status
+        .condition("ScaledOut")
+        .map(|condition| format!("condition ScaledOut of MariaDB {}: {condition}", view.name));
+    let revert_patch = format!("{{\"spec\":{{\"replicas\":{}}}}}", current.replicas);
+
+    Refusal::new(&rules::OPERATOR_BUSY, summary)
+        .with_evidence([
+            format!(
+                "spec.replicas of MariaDB {}: {}",
+                view.name, view.spec.replicas
+            ),
+            format!("spec.replicas of the StatefulSet: {}", current.replicas),
+        ])
+        .with_evidence(condition_evidence)
+        .suggest_kubectl(&format!(
+            "patch mariadbs.{} {} --type=merge -p {revert_patch}",
+            view.group.name(),
+            view.name
+        ))
+}
+
+fn suspended_operator_refusal(snapshot: &Snapshot, view: &OperatorView) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary =
+        format!("mariadb-operator is suspended for {name}: it would scale only after `unsuspend`");
+    Refusal::new(&rules::OPERATOR_BUSY, summary)
+        .with_evidence([format!("spec.suspend of MariaDB {}: true", view.name)])
+        .suggest_plugin(&format!("unsuspend {name}"))
+}
+
+/// Checks that every replica replicates from the primary, has caught up, is read-only and is Ready.
+fn ensure_replicas_healthy(snapshot: &Snapshot) -> Result<(), String> {
+    checks::current_replication_formation(snapshot)?.verify_healthy(snapshot, &BTreeSet::new())
+}
+
+fn decide_operator_scale(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scale: &OperatorScale,
+) -> Result<Decision, Why> {
+    let Some(view) = manager::mariadb_object(snapshot) else {
+        return Ok(operator_settings::wait_for_operator_object());
+    };
+    if !scale.written_replicas.contains(&view.spec.replicas) {
+        return Ok(Decision::Refuse(replicas_changed_refusal(view, scale)));
+    }
+    if let Some(wait) = wait_for_controller(snapshot) {
+        return Ok(wait);
+    }
+
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let requested = view.spec.replicas;
+    if let Some(reason) = scale
+        .cancel_reason
+        .as_ref()
+        .filter(|_| current.replicas == requested)
+    {
+        return Ok(Decision::Refuse(failed_scale_out_refusal(snapshot, reason)));
+    }
+    if view.spec.is_suspended {
+        let name = &snapshot.target.name;
+        return Ok(Decision::Refuse(
+            suspended_operator_refusal(snapshot, view)
+                .suggest_plugin(&format!("operation abort {name}")),
+        ));
+    }
+
+    if current.replicas < requested {
+        return Ok(decide_while_adding_replica(snapshot, view, scale, current));
+    }
+    if current.replicas > requested {
+        return Ok(wait_decision(
+            format!(
+                "mariadb-operator has not removed the replica yet: {}",
+                view.describe_status()
+            ),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+    if let Some(pod) = pod_outside_range(snapshot, current) {
+        return Ok(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+
+    decide_between_changes(snapshot, memo, view, scale, current)
+}
+
+fn replicas_changed_refusal(view: &OperatorView, scale: &OperatorScale) -> Refusal {
+    let summary = format!(
+        "another client changed MariaDB {} during this operation; nothing was overwritten",
+        view.name
+    );
+    let last_written = scale
+        .written_replicas
+        .last()
+        .copied()
+        .unwrap_or(scale.replicas);
+    Refusal::new(&rules::CHANGED_OUTSIDE, summary).with_evidence([
+        format!("this operation wrote: spec.replicas {last_written}"),
+        format!("the object has now: spec.replicas {}", view.spec.replicas),
+    ])
+}
+
+fn failed_scale_out_refusal(snapshot: &Snapshot, reason: &str) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "mariadb-operator did not add the new replica of {name}; the scale-out was cancelled, and spec.replicas was set back"
+    );
+    Refusal::new(&rules::NOT_SEEDED, summary)
+        .with_evidence([reason.to_owned()])
+        .suggest_plugin(&format!("operation abort {name}"))
+        .suggest_plugin(&format!("operation resume {name}"))
+}
+
+/// Decides while one more replica is requested and the StatefulSet has not grown yet. After a
+/// failure the request is cancelled at once, without a second check: the operator retries forever,
+/// and if anything else interferes, it lets the StatefulSet grow without a copy of the data.
+fn decide_while_adding_replica(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> Decision {
+    let first_obstacle = || scale_blockers(snapshot, view).into_iter().next();
+    let Some(reason) = checks::scale_out_failure(snapshot, view).or_else(first_obstacle) else {
+        return wait_decision(
+            checks::describe_scale_out_progress(snapshot, view, scale, current),
+            JOIN_TIMEOUT,
+        );
+    };
+
+    let step = cancel_scale_step(snapshot, view, current, Some(reason));
+    Decision::Proceed(Plan {
+        steps: vec![Step {
+            is_emergency: true,
+            ..step
+        }],
+        ..Plan::default()
+    })
+}
+
+/// The step that cancels a change of `spec.replicas` before the operator has applied it to the
+/// StatefulSet.
+fn cancel_scale_step(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    current: OrdinalRange,
+    failure_reason: Option<String>,
+) -> Step {
+    let action = Action::SetOperatorReplicas {
+        from: view.spec.replicas,
+        to: current.replicas,
+        failure_reason,
+    };
+    let description = format!(
+        "cancel the change in mariadb-operator: {} keeps {}",
+        snapshot.target.name,
+        format_member_count(current.replicas)
+    );
+    Step::new(
+        format!("settle at {} replicas", current.replicas),
+        description,
+        action,
+    )
+    .into_reversal()
+}
+
+/// Decides once the StatefulSet has as many pods as the `MariaDB` object requests.
+fn decide_between_changes(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    view: &OperatorView,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> Result<Decision, Why> {
+    let pending_changes = operator_busy_reasons(snapshot, view);
+    if pending_changes.is_empty()
+        && let Ok(formation) = checks::current_replication_formation(snapshot)
+        && let Some(step) = formation
+            .make_replica_read_only_step(snapshot, |ordinal| ordinal.0 >= memo.original_range.end())
+    {
+        return Ok(Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }));
+    }
+
+    if let Err(why) = ensure_replicas_healthy(snapshot) {
+        return Ok(wait_for_healthy_replicas(snapshot, memo, current, why));
+    }
+    if let Some(why) = pending_changes.into_iter().next() {
+        return Ok(wait_decision(why, OPERATOR_BUSY_TIMEOUT));
+    }
+
+    let cleanup = match scale.highest_requested > memo.original_range.replicas {
+        true => delete_backup_claim_step(snapshot, view)?,
+        false => Ok(None),
+    };
+    let cleanup_step = match cleanup {
+        Ok(step) => step,
+        Err(wait) => return Ok(wait),
+    };
+
+    if let Some(refusal) = refuse_pending_pvc_deletion_for(snapshot, |ordinal| {
+        snapshot.objects.stateful_set.includes_ordinal(ordinal)
+    })? {
+        return Ok(Decision::Refuse(refusal));
+    }
+
+    let decision = match current.replicas.cmp(&scale.replicas) {
+        Ordering::Less => plan_operator_scale_out(snapshot, view, scale, current)?,
+        Ordering::Greater => plan_operator_scale_in(snapshot, view, scale, current)?,
+        Ordering::Equal => Decision::Done,
+    };
+    Ok(match (cleanup_step, decision) {
+        (Some(step), Decision::Proceed(plan)) => Decision::Proceed(Plan {
+            steps: [vec![step], plan.steps].concat(),
+            ..plan
+        }),
+        (Some(step), Decision::Done) => Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }),
+        (_, decision) => decision,
+    })
+}
+
+fn wait_for_healthy_replicas(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    current: OrdinalRange,
+    why: String,
+) -> Decision {
+    let newest = current
+        .ordinals()
+        .next_back()
+        .filter(|newest| newest.0 >= memo.original_range.end());
+    let Some(newest) = newest else {
+        return wait_decision(why, CONVERGENCE_TIMEOUT);
+    };
+
+    let why = permanent_start_failure(snapshot, newest).map_or(why, |stuck| {
+        format!("{} does not start: {stuck}", snapshot.pod_name(newest))
+    });
+    wait_decision(why, JOIN_TIMEOUT)
+}
+
+/// The step that deletes the PVC left over from the operator's backup. No such PVC existed when the
+/// operation began, so it belongs to a replica that this operation added. The inner `Err` is a wait
+/// for what has to end first.
+fn delete_backup_claim_step(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+) -> Result<Result<Option<Step>, Decision>, Why> {
+    if let Some(backup) = scale_out_backup(snapshot, view)? {
+        return Ok(Err(wait_decision(
+            format!(
+                "mariadb-operator has not removed PhysicalBackup {} yet",
+                backup.name
+            ),
+            OPERATOR_BUSY_TIMEOUT,
+        )));
+    }
+
+    let Some(claim) = scale_out_backup_claim(snapshot, view)? else {
+        return Ok(Ok(None));
+    };
+    if claim.deletion_timestamp.is_some() {
+        return Ok(Err(wait_decision(
+            format!("PVC {} is being deleted", claim.name),
+            CONVERGENCE_TIMEOUT,
+        )));
+    }
+
+    let description = format!(
+        "delete PVC {}, which is left over from the backup of mariadb-operator",
+        claim.name
+    );
+    let action = Action::DeletePvc {
+        name: claim.name.clone(),
+        uid: claim.uid.clone(),
+    };
+    Ok(Ok(Some(Step {
+        skips_confirmation: true,
+        ..Step::new(format!("delete {}", claim.name), description, action)
+    })))
+}
+
+fn plan_operator_scale_out(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> Result<Decision, Why> {
+    if let Some(refusal) =
+        checks::operator_scale_out_refusal(snapshot, view, current, scale.replicas)?
+    {
+        return Ok(Decision::Refuse(with_midway_commands(snapshot, refusal)));
+    }
+
+    let steps = (current.replicas..scale.replicas).map(|replicas| {
+        let pod = snapshot.pod_name(Ordinal(current.start + replicas));
+        let description = format!(
+            "let mariadb-operator copy the data for {pod} and start it, and wait until it replicates from the primary, has caught up \
+             and is read-only"
+        );
+        set_replicas_step(format!("add {pod}"), description, replicas, replicas + 1)
+    });
+
+    Ok(Decision::Proceed(Plan {
+        steps: steps.collect(),
+        notes: operator_scale_out_notes(snapshot, view, scale, current),
+        ..Plan::default()
+    }))
+}
+
+/// Adds the commands that fit a refusal between two steps. `pvc prune` requires that the operation
+/// is aborted first.
+fn with_midway_commands(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
+    let name = &snapshot.target.name;
+    if refusal.rule != &rules::OPERATOR_LEFTOVERS {
+        return refusal.suggest_plugin(&format!("operation resume {name}"));
+    }
+
+    let with_abort = Refusal::new(refusal.rule, refusal.summary)
+        .with_evidence(refusal.evidence)
+        .suggest_plugin(&format!("operation abort {name}"));
+    Refusal {
+        suggested_commands: [with_abort.suggested_commands, refusal.suggested_commands].concat(),
+        ..with_abort
+    }
+}
+
+fn plan_operator_scale_in(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> Result<Decision, Why> {
+    if let Some(refusal) =
+        checks::operator_scale_in_refusal(snapshot, view, current, scale.replicas)
+    {
+        return Ok(Decision::Refuse(with_midway_commands(snapshot, refusal)));
+    }
+    let reasons = checks::reasons_against_removal(snapshot, current, scale.replicas)?;
+    if !reasons.is_empty() {
+        return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
+    }
+
+    let steps = (scale.replicas..current.replicas).rev().map(|remaining| {
+        let pod = snapshot.pod_name(Ordinal(current.start + remaining));
+        let description = format!("let mariadb-operator remove {pod}, and wait until it is gone and the others are healthy");
+        set_replicas_step(format!("remove {pod}"), description, remaining + 1, remaining)
+    });
+
+    Ok(Decision::Proceed(Plan {
+        steps: steps.collect(),
+        notes: operator_scale_in_notes(snapshot, scale, current),
+        ..Plan::default()
+    }))
+}
+
+/// A reversible step that changes `spec.replicas` by one.
+fn set_replicas_step(id: String, description: String, from: u32, to: u32) -> Step {
+    let undo_action = Some(Action::SetOperatorReplicas {
+        from: to,
+        to: from,
+        failure_reason: None,
+    });
+    Step {
+        undo_action,
+        ..Step::new(
+            id,
+            description,
+            Action::SetOperatorReplicas {
+                from,
+                to,
+                failure_reason: None,
+            },
+        )
+    }
+}
+
+fn operator_scale_out_notes(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> Vec<String> {
+    let name = &snapshot.target.name;
+    let temporary = scale_out_backup_name(view);
+    let new_pods = format_pod_names(
+        snapshot,
+        current
+            .with_replicas(scale.replicas)
+            .ordinals()
+            .skip(current.replicas as usize),
+    );
+    let template = view
+        .spec
+        .replica_bootstrap_backup
+        .as_deref()
+        .unwrap_or_default();
+
+    vec![
+        format!(
+            "For each new replica, mariadb-operator takes a physical backup of a replica (PhysicalBackup {temporary}, template {template}) \
+             and restores it into the new volume. The PVC {temporary} that it leaves is deleted: it could keep the next backup from \
+             being scheduled."
+        ),
+        format!(
+            "`operation abort` cancels what is not complete, and removes {new_pods} again. The volumes stay, and mariadb-operator adds no \
+             replica there until you delete them (`kubectl mariadb pvc prune {name}`)."
+        ),
+    ]
+}
+
+fn operator_scale_in_notes(
+    snapshot: &Snapshot,
+    scale: &OperatorScale,
+    current: OrdinalRange,
+) -> Vec<String> {
+    let name = &snapshot.target.name;
+    let removed = format_pod_names(snapshot, current.ordinals().skip(scale.replicas as usize));
+    let volumes = if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+        format!(
+            "whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods."
+        )
+    } else {
+        format!(
+            "The volumes of {removed} stay, and mariadb-operator adds no replica there until you delete them (`kubectl mariadb pvc prune \
+             {name}`)."
+        )
+    };
+
+    vec![
+        volumes,
+        "`operation abort` does not bring back a removed replica: it returns only as a new one."
+            .to_owned(),
+    ]
+}

@@ -1,0 +1,308 @@
+//! The operations `suspend` and `unsuspend`, which pause and resume mariadb-operator for one
+//! cluster.
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::component::verify_component;
+use crate::decide::goal::Goal;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Plan};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::decide::stop_record::ClusterStopRecord;
+use crate::model::fact::Why;
+use crate::model::galera::GaleraComponents;
+use crate::model::member_lookup::galera_state_of;
+use crate::model::names::Ordinal;
+use crate::model::operator::{ClusterMode, OperatorControls, OperatorView};
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::manager::mariadb_object;
+use crate::decide::operation::operator_settings::{
+    OPERATOR_SUSPEND_TIMEOUT, ensure_operator_suspended, operator_considers_cluster_lost,
+    pending_operator_work, pod_with_bootstrap_config, remaining_resume_steps,
+    resume_operator_steps, suspend_operator_step,
+};
+
+pub fn begin_suspend_or_unsuspend(
+    goal: Goal,
+    snapshot: &Snapshot,
+    stopped: Option<&ClusterStopRecord>,
+) -> Result<BeginDecision<()>, Why> {
+    let name = &snapshot.target.name;
+    let Some(view) = mariadb_object(snapshot) else {
+        let summary = format!(
+            "no mariadb-operator manages {name}: there is nothing to {}",
+            goal.command_name()
+        );
+        return Ok(BeginDecision::Refuse(Refusal::new(
+            &rules::UNSUPPORTED_TOPOLOGY,
+            summary,
+        )));
+    };
+
+    match goal {
+        Goal::Suspend if view.spec.is_suspended && view.status.is_suspended() => Ok(
+            BeginDecision::NothingToDo(format!("mariadb-operator is suspended for {name} already")),
+        ),
+        Goal::Unsuspend if !view.spec.is_suspended => Ok(BeginDecision::NothingToDo(format!(
+            "mariadb-operator is not suspended for {name}"
+        ))),
+        Goal::Unsuspend => Ok(match unsuspend_refusal(snapshot, view, stopped) {
+            Some(refusal) => BeginDecision::Refuse(refusal),
+            None => BeginDecision::from_snapshot(snapshot, ()),
+        }),
+        _ => Ok(BeginDecision::from_snapshot(snapshot, ())),
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SuspendOperator;
+
+impl Procedure for SuspendOperator {
+    fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+        Ok(decide_suspend(snapshot, require_mariadb_object(snapshot)?))
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let name = &snapshot.target.name;
+        OperationSummary::new(format!(
+            "mariadb-operator is suspended for {name} until `kubectl mariadb unsuspend {name}`."
+        ))
+        .suggest_plugin(&format!("unsuspend {name}"))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnsuspendOperator;
+
+impl Procedure for UnsuspendOperator {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        Ok(decide_unsuspend(
+            snapshot,
+            require_mariadb_object(snapshot)?,
+            memo,
+        ))
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        OperationSummary::new(format!(
+            "mariadb-operator manages {} again, and reports that it is ready.",
+            snapshot.target.name
+        ))
+    }
+}
+
+fn require_mariadb_object(snapshot: &Snapshot) -> Result<&OperatorView, Why> {
+    mariadb_object(snapshot)
+        .ok_or_else(|| Why::Failed("the MariaDB object cannot be read".to_owned()))
+}
+
+fn decide_suspend(snapshot: &Snapshot, view: &OperatorView) -> Decision {
+    if !view.spec.is_suspended {
+        return Decision::Proceed(Plan {
+            steps: vec![suspend_operator_step(view)],
+            notes: suspension_notes(snapshot),
+            ..Plan::default()
+        });
+    }
+
+    ensure_operator_suspended(view).map_or_else(
+        |why| wait_decision(why, OPERATOR_SUSPEND_TIMEOUT),
+        |()| Decision::Done,
+    )
+}
+
+fn decide_unsuspend(snapshot: &Snapshot, view: &OperatorView, memo: &Memo) -> Decision {
+    let final_settings = OperatorControls {
+        is_suspended: false,
+        force_bootstrap_pod: None,
+        ..OperatorControls::from_view(view)
+    };
+
+    if view.spec.is_suspended {
+        if let Some(refusal) = unsuspend_refusal(snapshot, view, None) {
+            return Decision::Refuse(refusal);
+        }
+        let steps = resume_operator_steps(snapshot, view, final_settings, memo.original_range);
+        return Decision::Proceed(Plan {
+            steps,
+            notes: pending_change_notes(snapshot, view),
+            ..Plan::default()
+        });
+    }
+
+    if let Some(why) = pending_operator_work(snapshot, view, &final_settings) {
+        return wait_decision(why, JOIN_TIMEOUT);
+    }
+
+    let steps = remaining_resume_steps(snapshot, view, final_settings, memo.original_range);
+    if !steps.is_empty() {
+        return Decision::Proceed(Plan {
+            steps,
+            ..Plan::default()
+        });
+    }
+
+    match view.status.condition("Ready") {
+        Some(ready) if ready.status == Some(true) => Decision::Done,
+        // In maintenance mode with `cordon`, the cluster never becomes Ready.
+        Some(ready)
+            if ready.reason == "Cordoned"
+                && view
+                    .active_maintenance()
+                    .is_some_and(|mode| mode.is_cordoned) =>
+        {
+            Decision::Done
+        }
+        Some(ready) => wait_decision(
+            format!("the condition Ready of MariaDB {} is {ready}", view.name),
+            JOIN_TIMEOUT,
+        ),
+        None => wait_decision(
+            format!(
+                "mariadb-operator has not reported the state of {} yet",
+                view.name
+            ),
+            JOIN_TIMEOUT,
+        ),
+    }
+}
+
+fn suspension_notes(snapshot: &Snapshot) -> Vec<String> {
+    let name = &snapshot.target.name;
+    vec![format!(
+        "While mariadb-operator is suspended, it does no failover, recovery or physical backup for {name}, and does not update the status \
+         of its object. `kubectl mariadb unsuspend {name}` resumes it."
+    )]
+}
+
+/// Notes on changes that were requested during the suspension, and that the operator applies as
+/// soon as it is resumed.
+fn pending_change_notes(snapshot: &Snapshot, view: &OperatorView) -> Vec<String> {
+    let mut notes = Vec::new();
+
+    let desired = view.spec.primary_index;
+    let current = view.status.current_primary_index;
+    if let (Some(desired), Some(current)) = (desired, current)
+        && desired != current
+    {
+        notes.push(format!(
+            "It then moves the primary from {} to {}.",
+            snapshot.pod_name(current),
+            snapshot.pod_name(desired)
+        ));
+    }
+
+    if let Some(mode) = view
+        .spec
+        .maintenance
+        .filter(|mode| mode.restricts_clients())
+    {
+        notes.push(format!("It then enforces its maintenance mode ({mode}): clients cannot work as usual until that is ended."));
+    }
+
+    notes
+}
+
+/// Checks that every member is Synced in one primary component.
+fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), String> {
+    let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let first = Ordinal(range.start);
+    let state_uuid =
+        galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
+    let state_uuid =
+        state_uuid.ok_or_else(|| format!("{} reports no state UUID", snapshot.pod_name(first)))?;
+    verify_component(snapshot, &range.ordinals().collect(), state_uuid)
+}
+
+/// Refuses in the states in which the operator must not be resumed (safety F4).
+fn unsuspend_refusal(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    stopped: Option<&ClusterStopRecord>,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let set = &snapshot.objects.stateful_set;
+    let refuse = |summary: String| Refusal::new(&rules::UNSAFE_TO_UNSUSPEND, summary);
+
+    if stopped.is_some() && set.replicas == 0 {
+        let summary = format!(
+            "{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order"
+        );
+        return Some(refuse(summary).suggest_plugin(&format!("start {name}")));
+    }
+
+    let is_galera = view.spec.mode == ClusterMode::Galera;
+    if is_galera
+        && GaleraComponents::from_snapshot(snapshot)
+            .primary_components()
+            .next()
+            .is_none()
+    {
+        let summary =
+            format!("no member of {name} is Primary: mariadb-operator would bootstrap one at once");
+        return Some(refuse(summary).suggest_plugin(&format!("galera recover {name}")));
+    }
+
+    // A forced bootstrap keeps the operator from scaling the cluster to 0, but would bootstrap a
+    // second cluster in a pod that is not Synced (safety A1).
+    if operator_considers_cluster_lost(view)
+        && let Err(why) = ensure_all_synced(snapshot)
+    {
+        let summary = format!(
+            "mariadb-operator considers {name} lost, and would restart or bootstrap pods at once: not all are Synced"
+        );
+        return Some(
+            refuse(summary)
+                .with_evidence([why])
+                .suggest_plugin(&format!("galera recover {name}"))
+                .suggest_plugin(&format!("status {name}")),
+        );
+    }
+
+    if view.spec.replicas != set.replicas {
+        let summary = format!("mariadb-operator would change the number of pods of {name} at once");
+        return Some(refuse(summary).with_evidence([
+            format!(
+                "spec.replicas of MariaDB {}: {}",
+                view.name, view.spec.replicas
+            ),
+            format!("spec.replicas of the StatefulSet: {}", set.replicas),
+        ]));
+    }
+
+    if let Some(pod) = &view.spec.force_bootstrap_pod {
+        let group = view.group.name();
+        let remove = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
+        let summary = format!(
+            "a forced bootstrap from {pod} is set: mariadb-operator would use it at the next outage"
+        );
+        return Some(refuse(summary).suggest_kubectl(&format!(
+            "patch mariadbs.{group} {name} --type=merge -p {remove}"
+        )));
+    }
+
+    let pod = pod_with_bootstrap_config(snapshot)?;
+    Some(
+        refuse(format!(
+            "{pod} would bootstrap a cluster of its own at its next start"
+        ))
+        .suggest_plugin(&format!("status {name}")),
+    )
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,695 @@
+//! Suspends mariadb-operator while members are stopped and started, and resumes it when the cluster
+//! is healthy (safety F4). A recovery that the operator would do correctly is left to it: see
+//! [`check_operator_recovery`].
+//!
+//! The operator's forced bootstrap is not used for a recovery. A server that has tried to start has
+//! lost its position, and the operator writes none, so all members would get a new state UUID and
+//! take an SST (observed with 25.10.4, on 10.11 and 11.8).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::decide::component::verify_component;
+use crate::decide::election::{
+    DirectoryTrust, Election, ElectionOutcome, NoElectionReason, OperatorChoice,
+    elect_bootstrap_node,
+};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::recover::{RecoveryRoute, are_all_members_synced, choose_recovery_route};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
+use crate::decide::rules::operations as rules;
+use crate::decide::stop_record::ClusterStopRecord;
+use crate::model::names::Ordinal;
+use crate::model::operator::{ClusterMode, GaleraRecovery, OperatorControls, OperatorView};
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::position::GaleraPosition;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::manager::mariadb_object;
+
+/// How long the operator may take to finish what it was doing when it was suspended: it waits for
+/// pods to stop and for jobs.
+pub const OPERATOR_SUSPEND_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long the operator may take for a recovery of its own: it starts again after 10 minutes
+/// (`clusterBootstrapTimeout`).
+const OPERATOR_RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
+/// The file in which the operator's agent writes the bootstrap option. The agent removes it when
+/// all pods are Ready.
+const BOOTSTRAP_CONFIG_FILE: &str = "1-bootstrap.cnf";
+
+/// Adds the operator's current settings to the memo of an operation that suspends the operator.
+pub fn with_operator_settings(snapshot: &Snapshot, mut memo: Memo) -> Memo {
+    let Some(view) = mariadb_object(snapshot) else {
+        return memo;
+    };
+
+    let current = OperatorControls::from_view(view);
+    memo.original_operator_settings
+        .get_or_insert_with(|| current.clone());
+    memo.expected_operator_settings = vec![current];
+    if memo.original_range.replicas == 0 {
+        // The operator has scaled the StatefulSet to 0 for a recovery of its own.
+        memo.original_range.replicas = view.spec.replicas;
+    }
+
+    memo
+}
+
+/// Waits until the `MariaDB` object can be read. Until then no step is taken, and none counts as
+/// complete.
+pub fn wait_for_operator_object() -> Decision {
+    wait_decision(
+        "the MariaDB object of the cluster cannot be read",
+        CONVERGENCE_TIMEOUT,
+    )
+}
+
+/// Refuses if another client changed the operator's settings, and waits if they cannot be read.
+/// `None`: the operation may continue.
+pub fn check_settings_unchanged(snapshot: &Snapshot, memo: &Memo) -> Option<Decision> {
+    memo.original_operator_settings.as_ref()?;
+    let Some(view) = mariadb_object(snapshot) else {
+        return Some(wait_for_operator_object());
+    };
+
+    let current = OperatorControls::from_view(view);
+    if memo.expected_operator_settings.contains(&current) {
+        return None;
+    }
+
+    let summary = format!(
+        "another client changed MariaDB {} during this operation; nothing was overwritten",
+        view.name
+    );
+    let last_written = memo
+        .expected_operator_settings
+        .last()
+        .map_or_else(String::new, OperatorControls::describe);
+    Some(Decision::Refuse(
+        Refusal::new(&rules::CHANGED_OUTSIDE, summary).with_evidence([
+            format!("this operation wrote: {last_written}"),
+            format!("the object has now: {}", current.describe()),
+        ]),
+    ))
+}
+
+/// Puts the suspension of the operator at the start of the plan. The other steps wait until the
+/// operator has confirmed it.
+pub fn suspend_operator_first(snapshot: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
+    let Decision::Proceed(mut plan) = decision else {
+        return decision;
+    };
+
+    let starts_with_settings_change = plan
+        .steps
+        .first()
+        .is_some_and(|step| step.action.operator_settings_change().is_some());
+    if memo.original_operator_settings.is_none() || starts_with_settings_change {
+        return Decision::Proceed(plan);
+    }
+
+    let Some(view) = mariadb_object(snapshot) else {
+        return wait_for_operator_object();
+    };
+    if !view.spec.is_suspended {
+        plan.notes.extend(check_operator_recovery(snapshot).err());
+        plan.steps.insert(0, suspend_operator_step(view));
+    } else if let Err(why) = ensure_operator_suspended(view) {
+        return wait_decision(why, OPERATOR_SUSPEND_TIMEOUT);
+    }
+
+    Decision::Proceed(plan)
+}
+
+pub fn suspend_operator_step(view: &OperatorView) -> Step {
+    let from = OperatorControls::from_view(view);
+    let to = OperatorControls {
+        is_suspended: true,
+        ..from.clone()
+    };
+    let undo_action = Some(Action::SetOperatorSettings {
+        from: to.clone(),
+        to: from.clone(),
+    });
+
+    let description = "suspend mariadb-operator for this cluster, and wait until it confirms that";
+    Step {
+        undo_action,
+        ..Step::new(
+            "suspend mariadb-operator",
+            description,
+            Action::SetOperatorSettings { from, to },
+        )
+    }
+}
+
+/// Checks that the operator has finished what it was doing when it was suspended. It sets the
+/// condition Ready at that point.
+///
+/// # Errors
+/// It has not finished. The text follows "waiting: ".
+pub fn ensure_operator_suspended(view: &OperatorView) -> Result<(), String> {
+    if view.status.is_suspended() {
+        return Ok(());
+    }
+
+    let ready_condition = view
+        .status
+        .condition("Ready")
+        .map_or_else(|| "missing".to_owned(), ToString::to_string);
+    Err(format!(
+        "mariadb-operator is not suspended yet: the condition Ready is {ready_condition}"
+    ))
+}
+
+/// Decides how a recovery begins on a cluster of mariadb-operator. `None`: it begins as on any
+/// other cluster.
+pub fn begin_operator_recovery(
+    snapshot: &Snapshot,
+    stopped: Option<&ClusterStopRecord>,
+) -> Option<BeginDecision<()>> {
+    let view = mariadb_object(snapshot)?;
+    let replicas = snapshot.objects.stateful_set.replicas;
+    let name = &snapshot.target.name;
+    if stopped.is_some() && replicas == 0 {
+        let summary =
+            format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
+        return Some(BeginDecision::Refuse(
+            Refusal::new(&SCALED_TO_ZERO, summary).suggest_plugin(&format!("start {name}")),
+        ));
+    }
+
+    let operator_recovers = !view.spec.is_suspended
+        && view.spec.recovery_enabled == Some(true)
+        && view.spec.mode == ClusterMode::Galera;
+    let leave_to_operator = || {
+        let why = format!(
+            "mariadb-operator recovers {name} itself, without losing known data: {}",
+            describe_operator_recovery(view)
+        );
+        Some(BeginDecision::Wait {
+            why,
+            limit: OPERATOR_RECOVERY_TIMEOUT,
+            after_limit: None,
+        })
+    };
+
+    // The operator detects an outage within 40 s. During its recovery, its own steps cause various
+    // findings.
+    let is_recovering = replicas == 0 || view.status.is_condition_false("GaleraReady");
+
+    match choose_recovery_route(snapshot) {
+        RecoveryRoute::NotNeeded => None,
+        RecoveryRoute::Bootstrap { .. }
+        | RecoveryRoute::Wait {
+            bootstrap_after_timeout: Some(_),
+            ..
+        } if operator_recovers && check_operator_recovery(snapshot).is_ok() => leave_to_operator(),
+        RecoveryRoute::Refused(_)
+            if operator_recovers && is_recovering && check_operator_recovery(snapshot).is_ok() =>
+        {
+            leave_to_operator()
+        }
+        // The operator has scaled the StatefulSet to 0 for its recovery.
+        RecoveryRoute::Refused(finding)
+            if finding.rule == &SCALED_TO_ZERO && view.spec.replicas > 0 =>
+        {
+            let recovery = RecoveryProgress {
+                began_at: Some(snapshot.taken_at),
+                ..RecoveryProgress::default()
+            };
+            Some(
+                BeginDecision::from_snapshot(snapshot, ())
+                    .map_memo(|memo| Memo { recovery, ..memo }),
+            )
+        }
+        _ => None,
+    }
+}
+
+/// Predicts whether the operator would bootstrap a member without data loss. Files that cannot be
+/// read here cannot be read by the operator either, so it would wait.
+///
+/// # Errors
+/// The reason why the operator's choice would be wrong.
+fn check_operator_recovery(snapshot: &Snapshot) -> Result<(), String> {
+    let election = elect_bootstrap_node(snapshot, &BTreeMap::new());
+    let recovery = mariadb_object(snapshot)
+        .filter(|view| view.status.is_condition_false("GaleraReady"))
+        .and_then(|view| view.status.recovery.as_ref());
+    let chosen = recovery.and_then(|recovery| {
+        Ordinal::from_pod_name(&snapshot.target.name, recovery.bootstrap_pod.as_deref()?)
+    });
+
+    match (&election.operator_choice, chosen) {
+        (OperatorChoice::Forced(ordinal), _) => ensure_bootstrap_loses_nothing(
+            snapshot,
+            &election,
+            *ordinal,
+            "forceClusterBootstrapInPod names it",
+        ),
+        // Servers that have tried to start have erased the positions in their files, but the
+        // operator has read them before.
+        (_, Some(ordinal))
+            if recovery
+                .is_some_and(|recovery| has_highest_position(snapshot, recovery, ordinal)) =>
+        {
+            Ok(())
+        }
+        (_, Some(ordinal)) => ensure_bootstrap_loses_nothing(
+            snapshot,
+            &election,
+            ordinal,
+            "it has chosen this pod already",
+        ),
+        (OperatorChoice::BySafeToBootstrap(ordinal), _) => ensure_bootstrap_loses_nothing(
+            snapshot,
+            &election,
+            *ordinal,
+            "its grastate.dat says safe_to_bootstrap: 1",
+        ),
+        (OperatorChoice::BySeqno { ordinal, .. }, _) => ensure_bootstrap_loses_nothing(
+            snapshot,
+            &election,
+            *ordinal,
+            "it has the highest seqno",
+        ),
+        (OperatorChoice::RecoversFirst(_), _) => ensure_single_state_uuid(&election),
+    }
+}
+
+/// Whether the operator has read the position of every pod, `ordinal` has the highest, and all have
+/// the same state UUID.
+fn has_highest_position(snapshot: &Snapshot, recovery: &GaleraRecovery, ordinal: Ordinal) -> bool {
+    let position_of = |ordinal: &Ordinal| {
+        let pod = snapshot.pod_name(*ordinal);
+        let from_grastate = recovery
+            .grastates
+            .get(&pod)
+            .map(|state| &state.position)
+            .filter(|position| position.seqno.is_some());
+        recovery.recovered_positions.get(&pod).or(from_grastate)
+    };
+
+    let Some(own) = position_of(&ordinal).filter(|own| own.seqno.is_some()) else {
+        return false;
+    };
+
+    // A database without any position has no data.
+    let is_not_ahead = |position: &GaleraPosition| {
+        (position.uuid.is_nil() && position.seqno.is_none())
+            || (position.uuid == own.uuid
+                && position.seqno.is_some()
+                && position.seqno <= own.seqno)
+    };
+    snapshot
+        .members
+        .keys()
+        .all(|ordinal| position_of(ordinal).is_some_and(is_not_ahead))
+}
+
+fn ensure_single_state_uuid(election: &Election) -> Result<(), String> {
+    let ElectionOutcome::Refused(reasons) = &election.outcome else {
+        return Ok(());
+    };
+
+    if reasons
+        .iter()
+        .any(|reason| matches!(reason, NoElectionReason::SeveralStateUuids(_)))
+    {
+        return Err(
+            "state UUIDs differ, and mariadb-operator would bootstrap the highest seqno of all: it ignores the UUID".to_owned()
+        );
+    }
+
+    Ok(())
+}
+
+fn ensure_bootstrap_loses_nothing(
+    snapshot: &Snapshot,
+    election: &Election,
+    ordinal: Ordinal,
+    because: &str,
+) -> Result<(), String> {
+    let reject = |why: &str| {
+        let pod = snapshot.pod_name(ordinal);
+        Err(format!(
+            "mariadb-operator would start from {pod} ({because}): {why}"
+        ))
+    };
+
+    if election
+        .candidates
+        .get(&ordinal)
+        .is_some_and(|candidate| matches!(candidate.trust, DirectoryTrust::Disqualified(_)))
+    {
+        return reject("its data must not be trusted");
+    }
+    ensure_single_state_uuid(election)?;
+
+    match &election.outcome {
+        ElectionOutcome::NotNeeded { .. } => Ok(()),
+        ElectionOutcome::Elected {
+            ordinal: best,
+            tied,
+        } if *best == ordinal || tied.contains(&ordinal) => Ok(()),
+        ElectionOutcome::Elected { ordinal: best, .. } => {
+            reject(&format!("{} has more data", snapshot.pod_name(*best)))
+        }
+        // A forced bootstrap happens in any case.
+        ElectionOutcome::Refused(reasons)
+            if matches!(election.operator_choice, OperatorChoice::Forced(_))
+                || reasons
+                    .iter()
+                    .any(|reason| matches!(reason, NoElectionReason::PositionUnknown(_))) =>
+        {
+            reject("the positions of the others are unknown")
+        }
+        ElectionOutcome::Refused(_) => Ok(()),
+    }
+}
+
+/// The progress of the operator's recovery, as the `MariaDB` object reports it.
+fn describe_operator_recovery(view: &OperatorView) -> String {
+    let recovery = view
+        .status
+        .recovery
+        .as_ref()
+        .filter(|_| view.status.is_condition_false("GaleraReady"));
+
+    match recovery.map(|recovery| (&recovery.bootstrap_pod, recovery.has_restarted_pods)) {
+        None => view.describe_status(),
+        Some((None, _)) => "it reads positions".to_owned(),
+        Some((Some(pod), false)) => format!("it bootstraps {pod} and restarts the others"),
+        Some((Some(pod), true)) => {
+            format!("it has bootstrapped {pod} and waits until all are Ready")
+        }
+    }
+}
+
+/// Whether the operator considers the Galera cluster lost. If so, it scales even a healthy cluster
+/// to 0 as soon as it is resumed. A forced bootstrap prevents that: the operator then reads no
+/// positions, finds every pod Synced and restarts none (observed with 25.10.4).
+pub fn operator_considers_cluster_lost(view: &OperatorView) -> bool {
+    view.spec.mode == ClusterMode::Galera && view.status.is_condition_false("GaleraReady")
+}
+
+/// The settings to give the operator once the cluster is healthy: the original ones, but without a
+/// forced bootstrap, which would lose rows at the next outage.
+fn final_operator_settings(original: &OperatorControls) -> OperatorControls {
+    OperatorControls {
+        force_bootstrap_pod: None,
+        ..original.clone()
+    }
+}
+
+/// Appends the steps that restore the operator's original settings to the decision.
+pub fn resume_operator_last(snapshot: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
+    let Some(original) = &memo.original_operator_settings else {
+        return decision;
+    };
+    let Some(view) = mariadb_object(snapshot) else {
+        return wait_for_operator_object();
+    };
+
+    match decision {
+        Decision::Proceed(mut plan) => {
+            plan.steps.extend(resume_operator_steps(
+                snapshot,
+                view,
+                final_operator_settings(original),
+                memo.original_range,
+            ));
+            if original.is_suspended {
+                plan.notes.push(stays_suspended_note(&snapshot.target.name));
+            }
+            Decision::Proceed(plan)
+        }
+        Decision::Done => {
+            match pending_operator_work(snapshot, view, &final_operator_settings(original)) {
+                Some(why) => wait_decision(why, JOIN_TIMEOUT),
+                None => match remaining_resume_steps(
+                    snapshot,
+                    view,
+                    final_operator_settings(original),
+                    memo.original_range,
+                ) {
+                    steps if steps.is_empty() => Decision::Done,
+                    steps => Decision::Proceed(Plan {
+                        steps,
+                        ..Plan::default()
+                    }),
+                },
+            }
+        }
+        // A healthy cluster is returned to the operator with the same care as after a recovery.
+        Decision::Refuse(refusal)
+            if memo.recovery.belongs_to_recovery()
+                && memo.bootstrap_node.is_none()
+                && are_all_members_synced(snapshot)
+                && check_settings_unchanged(snapshot, memo).is_none() =>
+        {
+            match resume_operator_last(snapshot, memo, Decision::Done) {
+                Decision::Done => Decision::Refuse(refusal),
+                remaining => remaining,
+            }
+        }
+        other => other,
+    }
+}
+
+/// The step that restores the operator's original settings in one change. `None`: it has them
+/// already.
+pub fn restore_operator_settings_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
+    let from = OperatorControls::from_view(mariadb_object(snapshot)?);
+    let to = final_operator_settings(memo.original_operator_settings.as_ref()?);
+    (from != to).then(|| {
+        let description = "restore the settings of mariadb-operator";
+        Step::new(
+            "give back to mariadb-operator",
+            description,
+            Action::SetOperatorSettings { from, to },
+        )
+    })
+}
+
+/// Forecasts all steps that lead from a suspended operator to one with `final_settings`.
+pub fn resume_operator_steps(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    final_settings: OperatorControls,
+    range: OrdinalRange,
+) -> Vec<Step> {
+    if final_settings.is_suspended {
+        return Vec::new();
+    }
+
+    let mut steps = vec![resume_operator_step(snapshot, view, &final_settings, range)];
+    if operator_considers_cluster_lost(view) {
+        steps.extend([
+            remove_forced_bootstrap_step(view, final_settings),
+            clear_safe_to_bootstrap_step(snapshot, Ordinal(range.start), String::new()),
+        ]);
+    }
+
+    steps
+}
+
+/// The steps that are still needed to give the operator `final_settings`, once the cluster is
+/// healthy.
+pub fn remaining_resume_steps(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    final_settings: OperatorControls,
+    range: OrdinalRange,
+) -> Vec<Step> {
+    let current = OperatorControls::from_view(view);
+    if current == final_settings {
+        clear_safe_to_bootstrap_if_set(snapshot, range)
+            .filter(|_| !final_settings.is_suspended)
+            .into_iter()
+            .collect()
+    } else if current.is_suspended && !final_settings.is_suspended {
+        resume_operator_steps(snapshot, view, final_settings, range)
+    } else {
+        vec![remove_forced_bootstrap_step(view, final_settings)]
+    }
+}
+
+/// Describes what the resumed operator has not finished yet. The text follows "waiting: ".
+pub fn pending_operator_work(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    final_settings: &OperatorControls,
+) -> Option<String> {
+    if view.spec.is_suspended {
+        return None;
+    }
+
+    if operator_considers_cluster_lost(view) {
+        return Some(format!(
+            "mariadb-operator does not report GaleraReady yet: {}",
+            describe_operator_recovery(view)
+        ));
+    }
+
+    let pod = pod_with_bootstrap_config(snapshot)
+        .filter(|_| OperatorControls::from_view(view) == *final_settings)?;
+    Some(format!("{pod} still has the file {BOOTSTRAP_CONFIG_FILE}"))
+}
+
+fn stays_suspended_note(name: &str) -> String {
+    format!(
+        "mariadb-operator stays suspended, as it was before. `kubectl mariadb unsuspend {name}` resumes it, and prevents it from scaling \
+         the whole cluster to 0."
+    )
+}
+
+fn resume_operator_step(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    final_settings: &OperatorControls,
+    range: OrdinalRange,
+) -> Step {
+    let pod = snapshot.pod_name(Ordinal(range.start));
+    let force_bootstrap_pod = operator_considers_cluster_lost(view).then_some(pod);
+    let description = match &force_bootstrap_pod {
+        Some(pod) => format!(
+            "resume mariadb-operator with forceClusterBootstrapInPod: {pod}, so that it finds every pod Synced and restarts none; \
+             otherwise it would scale the cluster to 0 to read positions"
+        ),
+        None => "resume mariadb-operator".to_owned(),
+    };
+
+    let to = OperatorControls {
+        force_bootstrap_pod,
+        ..final_settings.clone()
+    };
+    Step::new(
+        "hand back to mariadb-operator",
+        description,
+        Action::SetOperatorSettings {
+            from: OperatorControls::from_view(view),
+            to,
+        },
+    )
+}
+
+/// The step that removes `forceClusterBootstrapInPod`. It requires no confirmation, because even a
+/// suspended operator can declare the cluster lost at any moment of an operation (observed with
+/// 25.10.4).
+fn remove_forced_bootstrap_step(view: &OperatorView, final_settings: OperatorControls) -> Step {
+    let description =
+        "remove forceClusterBootstrapInPod: if it stayed, rows could be lost at the next outage";
+    Step {
+        skips_confirmation: true,
+        ..Step::new(
+            "remove the forced bootstrap",
+            description,
+            Action::SetOperatorSettings {
+                from: OperatorControls::from_view(view),
+                to: final_settings,
+            },
+        )
+    }
+}
+
+/// The step that clears `safe_to_bootstrap: 1`, if the operator's agent has written it on the
+/// member of a forced bootstrap.
+fn clear_safe_to_bootstrap_if_set(snapshot: &Snapshot, range: OrdinalRange) -> Option<Step> {
+    let ordinal = Ordinal(range.start);
+    let disk = snapshot.members.get(&ordinal)?.files.known().ok()?;
+    // For a single member, `safe_to_bootstrap: 1` is correct.
+    let is_wrongly_set =
+        range.replicas > 1 && disk.grastate.parsed()?.safe_to_bootstrap == Some(true);
+    is_wrongly_set.then(|| clear_safe_to_bootstrap_step(snapshot, ordinal, disk.datadir.clone()))
+}
+
+fn clear_safe_to_bootstrap_step(snapshot: &Snapshot, ordinal: Ordinal, datadir: String) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
+        "set safe_to_bootstrap back to 0 in grastate.dat of {pod}: with the 1 of the operator it would be bootstrapped after the next \
+         outage, even if it is behind then"
+    );
+    Step {
+        skips_confirmation: true,
+        ..Step::new(
+            format!("unflag {pod}"),
+            description,
+            Action::ClearSafeToBootstrap { ordinal, datadir },
+        )
+    }
+}
+
+/// A pod whose configuration would bootstrap a cluster at its next start.
+pub fn pod_with_bootstrap_config(snapshot: &Snapshot) -> Option<String> {
+    let has_bootstrap_config = |ordinal: &Ordinal| {
+        let files = snapshot
+            .members
+            .get(ordinal)
+            .and_then(|member| member.files.known().ok());
+        files.is_some_and(|disk| {
+            disk.bootstrap_switches
+                .iter()
+                .any(|switch| switch.ends_with(BOOTSTRAP_CONFIG_FILE))
+        })
+    };
+
+    snapshot
+        .members
+        .keys()
+        .find(|ordinal| has_bootstrap_config(ordinal))
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+}
+
+/// The steps of an abort that restore the operator's settings. They come last, because the operator
+/// acts at once.
+pub fn revert_operator_settings_steps(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    begun: &[StartedStep],
+) -> Vec<Step> {
+    let mut changes = begun
+        .iter()
+        .filter_map(|step| step.action.operator_settings_change());
+    let (Some(view), Some((original, _))) = (mariadb_object(snapshot), changes.clone().next())
+    else {
+        return Vec::new();
+    };
+
+    let current = OperatorControls::from_view(view);
+    // Another client has changed the settings, or the change was never made.
+    if current == *original || !changes.any(|(_, to)| *to == current) {
+        return Vec::new();
+    }
+
+    let is_healthy = memo.bootstrap_node.is_some_and(|bootstrap_node| {
+        verify_component(
+            snapshot,
+            &memo.original_range.ordinals().collect(),
+            bootstrap_node.state_uuid,
+        )
+        .is_ok()
+    });
+    if is_healthy {
+        return remaining_resume_steps(snapshot, view, original.clone(), memo.original_range);
+    }
+
+    let action = Action::SetOperatorSettings {
+        from: current,
+        to: original.clone(),
+    };
+    vec![Step::new(
+        "give back to mariadb-operator",
+        "restore the settings of mariadb-operator",
+        action,
+    )]
+}
+
+#[cfg(test)]
+mod tests;

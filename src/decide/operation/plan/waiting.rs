@@ -1,0 +1,25 @@
+//! The decision to wait, and the time limits that several operations share.
+
+use std::time::Duration;
+
+use crate::decide::operation::plan::Decision;
+
+/// How long the controller may take to act on a change of the StatefulSet.
+pub const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long a graceful shutdown may take: flushing a large buffer pool takes minutes.
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How long the members may take to agree on the new membership after one has left.
+pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long a member may take to start and join: an SST copies all data.
+pub const JOIN_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// The decision to wait for at most `limit`, for the reason `why`.
+pub fn wait_decision(why: impl Into<String>, limit: Duration) -> Decision {
+    Decision::Wait {
+        why: why.into(),
+        limit,
+    }
+}

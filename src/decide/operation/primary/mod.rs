@@ -1,4 +1,0 @@
-//! Operations that move the primary.
-
-pub mod primary_move;
-pub mod switchover;

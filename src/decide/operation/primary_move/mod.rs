@@ -1,0 +1,672 @@
+//! A switchover between servers of a StatefulSet without an operator, without losing a row (safety
+//! D3, F2, F6).
+//!
+//! The old primary is made read-only first, and the next step comes when every replica has applied
+//! all of its transactions. The new primary keeps replicating from the old one until its promotion,
+//! even when other replicas already replicate from it, because accounts that `read_only` does not
+//! stop may still write on the old one. Each step is decided from what the servers report. An abort
+//! makes the old primary writable before anything else, because that depends on no other server.
+
+mod abort;
+pub mod logins;
+mod obstacle;
+pub mod routing;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::decide::primary_services::primary_services;
+use crate::model::fact::Why;
+use crate::model::gtid::{ErrantRange, Gtid};
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::replica::{IoThreadState, ReplicationChannel};
+use crate::model::replication_source::{
+    ReplicationSource, resolve_channel_source, service_for_host,
+};
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWait};
+
+pub use obstacle::{
+    PromotionObstacle, find_absent_replicas, needs_binlog_start, replica_repair_commands,
+    source_host_name, why_cannot_replicate_from, why_data_may_differ, why_not_promotable,
+};
+
+use obstacle::{find_promotion_obstacle, no_service_obstacle};
+
+/// The time limit of a wait during which no client can write.
+pub const WRITE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl PrimaryMove {
+    /// A move from one server to another, of which no step has begun.
+    #[must_use]
+    pub const fn new(from: Ordinal, to: Ordinal) -> Self {
+        Self {
+            from,
+            to,
+            services: Vec::new(),
+            role_label: None,
+            has_begun_promotion: false,
+            absent_replicas: BTreeSet::new(),
+            detached_replicas: Vec::new(),
+            forfeited_replicas: BTreeSet::new(),
+            semi_sync: None,
+        }
+    }
+
+    /// A lossless switchover from `from` to `to` that also moves the Services. It does not wait for
+    /// `absent_replicas`.
+    ///
+    /// # Errors
+    /// The Services could not be read. The inner error says why the switchover is not possible.
+    pub fn for_switchover(
+        snapshot: &Snapshot,
+        from: Ordinal,
+        to: Ordinal,
+        absent_replicas: BTreeSet<Ordinal>,
+    ) -> Result<Result<Self, PromotionObstacle>, Why> {
+        let services = primary_services(snapshot, from)?;
+        Ok(
+            Self::without_services(snapshot, from, to, absent_replicas).and_then(|primary_move| {
+                if services.is_empty() {
+                    Err(no_service_obstacle(&snapshot.pod_name(from)))
+                } else {
+                    Ok(primary_move.with_services(snapshot, services))
+                }
+            }),
+        )
+    }
+
+    /// A lossless switchover that changes no Service, for clients that find the primary by other
+    /// means.
+    ///
+    /// # Errors
+    /// Why the switchover is not possible.
+    pub fn without_services(
+        snapshot: &Snapshot,
+        from: Ordinal,
+        to: Ordinal,
+        absent_replicas: BTreeSet<Ordinal>,
+    ) -> Result<Self, PromotionObstacle> {
+        if let Some(promotion_obstacle) =
+            find_promotion_obstacle(snapshot, from, to, &absent_replicas)
+        {
+            return Err(promotion_obstacle);
+        }
+
+        Ok(Self {
+            absent_replicas,
+            semi_sync: inherited_semi_sync(snapshot, from, to),
+            ..Self::new(from, to)
+        })
+    }
+
+    /// A failover from `from`, which does not respond, to `to`.
+    ///
+    /// # Errors
+    /// The Services could not be read. The inner error says that no Service selects the old
+    /// primary.
+    pub fn for_failover(
+        snapshot: &Snapshot,
+        from: Ordinal,
+        to: Ordinal,
+        has_external_routing: bool,
+    ) -> Result<Result<Self, PromotionObstacle>, Why> {
+        let services = if has_external_routing {
+            Vec::new()
+        } else {
+            primary_services(snapshot, from)?
+        };
+        if services.is_empty() && !has_external_routing {
+            return Ok(Err(no_service_obstacle(&snapshot.pod_name(from))));
+        }
+
+        Ok(Ok(Self::new(from, to).with_services(snapshot, services)))
+    }
+
+    /// Forecasts the steps of a failover. The Services are pointed to the new primary first, so
+    /// that clients do not reach the old one if it starts again at that moment.
+    #[must_use]
+    pub fn forecast_failover_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let others = snapshot.expected_members().map(|(ordinal, _)| ordinal);
+        let others: Vec<Ordinal> = others
+            .filter(|ordinal| {
+                *ordinal != self.from
+                    && self.is_future_replica(*ordinal)
+                    && responding_server(snapshot, *ordinal).is_some()
+            })
+            .collect();
+
+        let mut steps = Vec::new();
+        if let Ok(Some(step)) = self.repoint_services_step(snapshot) {
+            steps.push(step);
+        }
+        steps.push(self.promote_step(snapshot, self.to).into_irreversible());
+        if !others.is_empty() {
+            steps.push(self.repoint_replicas_step(snapshot, others));
+        }
+        steps.push(record_new_primary_step(snapshot, self.to, self.from));
+        steps
+    }
+
+    /// The remaining steps when the new server stays the primary, whatever state the others are in.
+    /// `status` then shows what is wrong with them.
+    pub fn steps_to_keep_new_primary(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+        let new = require_server(snapshot, self.to)?;
+        if !is_writable_primary(new) {
+            return self.finish_promotion_steps(snapshot);
+        }
+        self.ensure_can_become_writable(snapshot, self.to)?;
+
+        let others: Vec<Ordinal> = snapshot
+            .expected_members()
+            .map(|(ordinal, _)| ordinal)
+            .filter(|ordinal| self.is_future_replica(*ordinal))
+            .collect();
+
+        // If no server replicates any more, none has the replication account.
+        let has_replication_account = others.iter().any(|ordinal| {
+            responding_server(snapshot, *ordinal).is_some_and(|other| !other.channels.is_empty())
+        });
+        let should_repoint = |ordinal: Ordinal, other: &Server| {
+            has_replication_account
+                && replication_progress(snapshot, ordinal, self.to)
+                    == ReplicationProgress::NotStarted
+                && own_errant_transactions(other, new).is_none()
+        };
+        let replicas_to_repoint: Vec<Ordinal> = others
+            .into_iter()
+            .filter(|ordinal| {
+                responding_server(snapshot, *ordinal)
+                    .is_some_and(|other| should_repoint(*ordinal, other))
+            })
+            .collect();
+
+        let mut steps = Vec::new();
+        if !replicas_to_repoint.is_empty() {
+            steps.push(self.repoint_replicas_step(snapshot, replicas_to_repoint));
+        }
+        steps.extend(self.repoint_services_step(snapshot)?);
+        steps.push(record_new_primary_step(snapshot, self.to, self.from));
+        Ok(steps)
+    }
+
+    /// The steps that complete a promotion that has begun. They wait for no other server: every
+    /// replica had applied everything before, and no client can write now.
+    fn finish_promotion_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+        self.ensure_can_become_writable(snapshot, self.to)?;
+        Ok(vec![
+            self.promote_step(snapshot, self.to),
+            record_new_primary_step(snapshot, self.to, self.from),
+        ])
+    }
+
+    /// Checks that no other server is writable, so that `ordinal` may become writable.
+    ///
+    /// # Errors
+    /// Names the other server that is writable.
+    fn ensure_can_become_writable(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+    ) -> Result<(), String> {
+        ensure_no_other_writable(snapshot, &[ordinal], ordinal)
+    }
+
+    /// Whether this server is to replicate from the new primary.
+    #[must_use]
+    pub fn is_future_replica(&self, ordinal: Ordinal) -> bool {
+        ordinal != self.to
+            && self
+                .detached_replicas
+                .iter()
+                .all(|(detached, _)| *detached != ordinal)
+    }
+
+    fn promote_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+        let pod = snapshot.pod_name(ordinal);
+        let semi_sync_clause = if self.semi_sync.is_some() {
+            ", enable semi-synchronous replication,"
+        } else {
+            ""
+        };
+        let description =
+            format!("promote {pod}: end its replication{semi_sync_clause} and make it writable");
+
+        Step::new(
+            format!("promote {pod}"),
+            description,
+            Action::PromoteReplica {
+                ordinal,
+                semi_sync: self.semi_sync,
+            },
+        )
+    }
+
+    /// Records that the promotion has begun, if `ordinal` is the new primary.
+    pub fn record_promotion_start(&mut self, ordinal: Ordinal) {
+        self.has_begun_promotion |= ordinal == self.to;
+    }
+
+    /// The first step, which records in the journal which server is to replace the primary.
+    #[must_use]
+    pub fn begin_step(&self, snapshot: &Snapshot) -> Step {
+        let old = snapshot.pod_name(self.from);
+        let new = snapshot.pod_name(self.to);
+        let description = format!(
+            "note in the journal that {new} is to replace {old}; the others can log in to {new} as replicas"
+        );
+        Step::new(
+            format!("hand over to {new}"),
+            description,
+            Action::BeginPrimaryMove {
+                primary_move: self.clone(),
+            },
+        )
+    }
+
+    /// The remaining steps of the switchover.
+    ///
+    /// # Errors
+    /// What the switchover is waiting for. The text follows "waiting: ".
+    pub fn remaining_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+        let new = require_server(snapshot, self.to)?;
+        if self.has_begun_promotion && !is_writable_primary(new) {
+            return self.finish_promotion_steps(snapshot);
+        }
+
+        ensure_no_other_writable(snapshot, &[self.from, self.to], self.to)?;
+        let old = require_server(snapshot, self.from)?;
+        let mut steps = Vec::new();
+        match (is_writable_primary(old), is_writable_primary(new)) {
+            (true, true) => {
+                return Err(format!(
+                    "{} and {} are both writable",
+                    snapshot.pod_name(self.from),
+                    snapshot.pod_name(self.to)
+                ));
+            }
+            (_, true) => {}
+            (_, false) if old.read_only => self.ensure_replicas_caught_up(snapshot, old)?,
+            (_, false) => steps.push(make_read_only_step(snapshot, self.from)),
+        }
+
+        let mut repoint_services = self.repoint_services_step(snapshot)?;
+        if let Some(step) = repoint_services.take_if(|_| self.replicates_through_service(snapshot))
+        {
+            steps.push(step);
+        }
+        let (replicas_to_repoint, pending_reason) = self.check_replicas(snapshot)?;
+        if !replicas_to_repoint.is_empty() {
+            steps.push(self.repoint_replicas_step(snapshot, replicas_to_repoint));
+        } else if let Some(why) =
+            pending_reason.filter(|_| steps.is_empty() && !is_writable_primary(new))
+        {
+            return Err(why);
+        }
+        steps.extend(repoint_services);
+
+        if is_writable_primary(new) {
+            if let Some(errant) = own_errant_transactions(old, new) {
+                let old = snapshot.pod_name(self.from);
+                let new = snapshot.pod_name(self.to);
+                return Err(format!(
+                    "{old} has transactions that {new} lacks ({errant}): an account wrote there although it was read-only; after \
+                     `operation abort`, which leaves {new} the primary, `status` shows what to do with them"
+                ));
+            }
+        } else if let Some(errant) = own_errant_transactions(new, old) {
+            let old = snapshot.pod_name(self.from);
+            let new = snapshot.pod_name(self.to);
+            return Err(format!(
+                "{new} has transactions that {old} lacks ({errant}): the others would never get them"
+            ));
+        } else {
+            steps.push(self.promote_step(snapshot, self.to));
+        }
+
+        steps.push(record_new_primary_step(snapshot, self.to, self.from));
+        Ok(steps)
+    }
+
+    /// Whether the new primary is writable.
+    #[must_use]
+    pub fn is_promoted(&self, snapshot: &Snapshot) -> bool {
+        responding_server(snapshot, self.to).is_some_and(is_writable_primary)
+    }
+
+    /// Whether the promotion has begun, or is complete.
+    #[must_use]
+    pub fn has_promotion_begun(&self, snapshot: &Snapshot) -> bool {
+        self.has_begun_promotion || self.is_promoted(snapshot)
+    }
+
+    /// Checks that two snapshots show no new transactions on the read-only old primary, where some
+    /// accounts can still write. After the promotion this no longer matters.
+    ///
+    /// # Errors
+    /// There are new transactions.
+    pub fn ensure_no_new_writes(&self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
+        if self.has_promotion_begun(second) {
+            return Ok(());
+        }
+
+        let own_gtids = |server: &Server| -> Vec<Gtid> {
+            server
+                .gtid
+                .binlog_state
+                .0
+                .iter()
+                .copied()
+                .filter(|gtid| gtid.server == server.server_id)
+                .collect()
+        };
+        let gtids_if_read_only = |snapshot| {
+            responding_server(snapshot, self.from)
+                .filter(|server| server.read_only)
+                .map(own_gtids)
+        };
+
+        match (gtids_if_read_only(first), gtids_if_read_only(second)) {
+            (Some(before), Some(after)) if before != after => Err(format!(
+                "an account still writes on {} although it is read-only",
+                second.pod_name(self.from)
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that every server has applied what the read-only old primary has logged. An empty
+    /// position would prove nothing (V38).
+    fn ensure_replicas_caught_up(&self, snapshot: &Snapshot, old: &Server) -> Result<(), String> {
+        let old_position = &old.gtid.binlog_pos;
+        let source = snapshot.pod_name(self.from);
+        // After a physical restore, the binary logs are empty until the first write.
+        let has_written_nothing = old.binlog.is_enabled && old.gtid.current_pos.is_empty();
+        if old_position.is_empty() && !has_written_nothing {
+            return Err(format!("the GTID position of {source} is not known"));
+        }
+        if !old_position.matches_in_own_domains(&old.gtid.current_pos) {
+            return Err(format!(
+                "gtid_current_pos of {source} is not the last position in its binary log, so it could not continue from there"
+            ));
+        }
+
+        for ordinal in self.participants_except(snapshot, self.from) {
+            let other = require_server(snapshot, ordinal)?;
+            if self.must_catch_up(snapshot, ordinal)
+                && !other.gtid.applied_position().covers(old_position)
+            {
+                return Err(format!(
+                    "{} has not applied all that {source} has written",
+                    snapshot.pod_name(ordinal)
+                ));
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Whether this server must have applied everything before the promotion. A delayed replica
+    /// gets the rest from the new primary.
+    #[must_use]
+    pub fn must_catch_up(&self, snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+        ordinal == self.to
+            || (ordinal != self.from
+                && self.is_future_replica(ordinal)
+                && !responding_server(snapshot, ordinal).is_some_and(Server::is_delayed))
+    }
+
+    /// All servers except `excluded`, detached replicas, and absent replicas that still run no
+    /// server.
+    fn participants_except(&self, snapshot: &Snapshot, excluded: Ordinal) -> Vec<Ordinal> {
+        snapshot
+            .expected_members()
+            .map(|(ordinal, _)| ordinal)
+            .filter(|ordinal| {
+                *ordinal != excluded
+                    && (*ordinal == self.to || self.is_future_replica(*ordinal))
+                    && !self.is_absent(snapshot, *ordinal)
+            })
+            .collect()
+    }
+
+    /// Whether this replica ran no server when the move began, and still runs none.
+    #[must_use]
+    pub fn is_absent(&self, snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+        (self.absent_replicas.contains(&ordinal) || self.forfeited_replicas.contains(&ordinal))
+            && responding_server(snapshot, ordinal).is_none()
+    }
+
+    /// Returns the servers that still have to be pointed to the new primary, and the reason why one
+    /// that already was does not replicate yet.
+    fn check_replicas(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<(Vec<Ordinal>, Option<String>), String> {
+        let mut replicas_to_repoint = Vec::new();
+        let mut pending_reason = None;
+        for ordinal in self.participants_except(snapshot, self.to) {
+            require_server(snapshot, ordinal)?;
+            match replication_progress(snapshot, ordinal, self.to) {
+                ReplicationProgress::NotStarted => replicas_to_repoint.push(ordinal),
+                ReplicationProgress::Replicating => {}
+                ReplicationProgress::Pending(why) => {
+                    pending_reason.get_or_insert(why);
+                }
+            }
+        }
+        Ok((replicas_to_repoint, pending_reason))
+    }
+
+    pub fn repoint_replicas_step(&self, snapshot: &Snapshot, ordinals: Vec<Ordinal>) -> Step {
+        let pods: Vec<String> = ordinals
+            .iter()
+            .map(|ordinal| snapshot.pod_name(*ordinal))
+            .collect();
+        let source = snapshot.pod_name(self.to);
+        let description = format!("let {} replicate from {source}", pods.join(" and "));
+
+        Step::new(
+            format!("follow {source}"),
+            description,
+            Action::RepointReplicas {
+                ordinals,
+                source: self.to,
+            },
+        )
+    }
+
+    /// What the user should know before the switchover.
+    #[must_use]
+    pub fn switchover_note(&self, snapshot: &Snapshot) -> String {
+        let old = snapshot.pod_name(self.from);
+        let new = snapshot.pod_name(self.to);
+        format!(
+            "{} Scheduled events (`CREATE EVENT`) then run on {new}, and are disabled on {old}. Client connections to {old} are closed. Accounts that may write on a read-only server must not write meanwhile.",
+            self.clients_note(snapshot)
+        )
+    }
+}
+
+/// A note on what happens to the replicas that run no server. `None`: there are none.
+#[must_use]
+pub fn absent_replicas_note(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    absent_replicas: &BTreeSet<Ordinal>,
+) -> Option<String> {
+    let name = &snapshot.target.name;
+    let old = snapshot.pod_name(from);
+    let new = snapshot.pod_name(to);
+    let pods: Vec<String> = absent_replicas
+        .iter()
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+        .collect();
+    let (respond_clause, pronoun_clause) = if pods.len() == 1 {
+        ("does not respond", "it is")
+    } else {
+        ("do not respond", "they are")
+    };
+
+    (!pods.is_empty()).then(|| {
+        format!(
+            "{} {respond_clause}, and will replicate from {old} when {pronoun_clause} back: `kubectl mariadb switchover {name} --to {new}` then changes that to \
+             {new}.",
+            pods.join(" and ")
+        )
+    })
+}
+
+/// Checks that no server except the `excluded` ones is writable, so that `ordinal` may become
+/// writable.
+fn ensure_no_other_writable(
+    snapshot: &Snapshot,
+    excluded: &[Ordinal],
+    ordinal: Ordinal,
+) -> Result<(), String> {
+    let is_writable = |other: &Ordinal| {
+        !excluded.contains(other)
+            && responding_server(snapshot, *other).is_some_and(|server| !server.read_only)
+    };
+
+    match snapshot
+        .expected_members()
+        .map(|(other, _)| other)
+        .find(is_writable)
+    {
+        Some(other) => {
+            let other = snapshot.pod_name(other);
+            let ordinal = snapshot.pod_name(ordinal);
+            Err(format!(
+                "{other} is writable, so {ordinal} must not be; this continues when {other} is read-only"
+            ))
+        }
+        None => Ok(()),
+    }
+}
+
+fn require_server(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&Server, String> {
+    responding_server(snapshot, ordinal)
+        .ok_or_else(|| format!("{} does not respond", snapshot.pod_name(ordinal)))
+}
+
+/// Whether a server replicates from a given member of the StatefulSet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplicationProgress {
+    Replicating,
+    /// The server is not configured for that source, or its replication was stopped by a statement
+    /// and not by an error.
+    NotStarted,
+    /// The server is configured for that source, but does not replicate yet. The text follows
+    /// "waiting: ".
+    Pending(String),
+}
+
+pub fn replication_progress(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    source: Ordinal,
+) -> ReplicationProgress {
+    let mut channels = responding_server(snapshot, ordinal)
+        .into_iter()
+        .flat_map(|server| &server.channels);
+    let channel = channels.find(|channel| {
+        resolve_channel_source(snapshot, ordinal, channel) == ReplicationSource::Pod(source)
+    });
+
+    match channel.filter(|channel| !was_stopped(channel) && !has_reached_itself(snapshot, channel))
+    {
+        None => ReplicationProgress::NotStarted,
+        Some(channel) if channel.is_running() => ReplicationProgress::Replicating,
+        Some(channel) => {
+            let name = snapshot.pod_name(ordinal);
+            let source = snapshot.pod_name(source);
+            ReplicationProgress::Pending(format!(
+                "{name} does not replicate from {source} yet{}",
+                channel.error_suffix()
+            ))
+        }
+    }
+}
+
+/// Whether the IO thread has stopped because a Service, which is moved with a delay, still led to
+/// the replica itself.
+fn has_reached_itself(snapshot: &Snapshot, channel: &ReplicationChannel) -> bool {
+    const SAME_SERVER_ID: u32 = 1593;
+    let error = channel
+        .io_error
+        .as_ref()
+        .filter(|_| channel.io_thread == IoThreadState::No);
+    error.is_some_and(|error| error.code == SAME_SERVER_ID)
+        && service_for_host(snapshot, &channel.source_host).is_some()
+}
+
+fn was_stopped(channel: &ReplicationChannel) -> bool {
+    let stopped = channel.io_thread == IoThreadState::No || !channel.is_sql_thread_running;
+    stopped && channel.io_error.is_none() && channel.sql_error.is_none()
+}
+
+fn is_writable_primary(server: &Server) -> bool {
+    !server.read_only && server.channels.is_empty()
+}
+
+/// The step that makes the old primary read-only.
+pub fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
+        "make {pod} read-only, and wait until every replica has applied everything; until the promotion no client can write"
+    );
+    Step::new(
+        format!("close {pod}"),
+        description,
+        Action::MakeReadOnly { ordinal },
+    )
+}
+
+/// The semi-sync settings that `to` inherits from `from`, so that commits still wait for a replica.
+/// If every server has semi-synchronous replication enabled, nothing is changed, because a later
+/// failover relies on that.
+#[must_use]
+pub fn inherited_semi_sync(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+) -> Option<SemiSyncWait> {
+    let old = responding_server(snapshot, from)?;
+    let new = responding_server(snapshot, to)?;
+    let timeout_ms = old
+        .semi_sync_timeout_ms
+        .filter(|_| old.semi_sync.is_enabled_as_primary && !new.semi_sync.is_enabled_as_primary)?;
+    Some(SemiSyncWait {
+        timeout_ms,
+        waits_after_sync: old.semi_sync.waits_after_sync,
+    })
+}
+
+fn record_new_primary_step(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    Step::new(
+        format!("note {pod}"),
+        format!("note in the journal that {pod} is the primary"),
+        Action::FinishPrimaryMove {
+            ordinal,
+            from: Some(from),
+        },
+    )
+}
+
+/// The transactions that `server` has written itself and `other` lacks. Those from third servers do
+/// not count: they may have arrived after `other` was queried.
+pub fn own_errant_transactions(server: &Server, other: &Server) -> Option<ErrantRange> {
+    server
+        .errant_against(other)
+        .into_iter()
+        .find(|errant| errant.server == server.server_id)
+}

@@ -1,0 +1,228 @@
+//! Moves the clients to the new primary, by changing the selectors of Services and the role labels
+//! of pods (safety F2).
+
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::primary_services::{
+    known_services, pinned_ordinal, primary_label, primary_services, role_label_of,
+    single_pod_services,
+};
+use crate::model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel, Service};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+/// The labels that Kubernetes gives to this pod only, with their values.
+#[must_use]
+pub fn pod_identity_labels(snapshot: &Snapshot, ordinal: Ordinal) -> [(&'static str, String); 2] {
+    [
+        (POD_NAME_LABEL, snapshot.pod_name(ordinal)),
+        (POD_INDEX_LABEL, ordinal.0.to_string()),
+    ]
+}
+
+/// A change of a pod's role label.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RoleLabelChange {
+    pub ordinal: Ordinal,
+    pub key: String,
+    /// `None`: the label is removed.
+    pub value: Option<String>,
+}
+
+/// The role labels that still have to change. The new primary comes first, so that after an
+/// interruption the old one still shows that work remains.
+#[must_use]
+pub fn pending_label_changes(
+    snapshot: &Snapshot,
+    primary: Option<&RoleLabel>,
+    from: Ordinal,
+    to: Ordinal,
+) -> Vec<RoleLabelChange> {
+    let Some(primary) = primary else {
+        return Vec::new();
+    };
+
+    let pod_labels = snapshot
+        .members
+        .keys()
+        .filter_map(|ordinal| role_label_of(snapshot, *ordinal).cloned());
+    let service_labels = known_services(snapshot).filter_map(|service| {
+        RoleLabel::from_label(&primary.key, service.selector.get(&primary.key)?)
+    });
+    let replica_label = pod_labels
+        .chain(service_labels)
+        .find(|label| label.key == primary.key && label.role == LabelledRole::Replica);
+
+    let change = |ordinal, value| RoleLabelChange {
+        ordinal,
+        key: primary.key.clone(),
+        value,
+    };
+    let has_pod = snapshot
+        .members
+        .get(&to)
+        .is_some_and(|member| member.pod.is_some());
+
+    let mut changes = Vec::new();
+    if has_pod && role_label_of(snapshot, to) != Some(primary) {
+        changes.push(change(to, Some(primary.value.clone())));
+    }
+    if role_label_of(snapshot, from) == Some(primary) {
+        changes.push(change(from, replica_label.map(|label| label.value)));
+    }
+    changes
+}
+
+/// The pods that a Service sends clients to. `None`: the EndpointSlices are not known.
+fn ready_endpoints<'a>(snapshot: &'a Snapshot, service: &str) -> Option<Vec<&'a String>> {
+    let slices = snapshot
+        .objects
+        .endpoint_slices
+        .known()
+        .ok()?
+        .iter()
+        .filter(|slice| slice.service == service);
+
+    Some(
+        slices
+            .flat_map(|slice| &slice.endpoints)
+            .filter(|(_, ready)| **ready)
+            .map(|(pod, _)| pod)
+            .collect(),
+    )
+}
+
+/// Checks that the primary is a ready endpoint of every Service that selects it, as far as the
+/// EndpointSlices can be read.
+///
+/// # Errors
+/// Names a Service that lags behind. The text follows "waiting: ".
+pub fn ensure_endpoints_updated(snapshot: &Snapshot, primary: Ordinal) -> Result<(), String> {
+    let pod = snapshot.pod_name(primary);
+    let is_lagging = |service: &String| {
+        ready_endpoints(snapshot, service).is_some_and(|ready| !ready.contains(&&pod))
+    };
+    let lagging_service = single_pod_services(snapshot)
+        .ok()
+        .and_then(|mut by_ordinal| by_ordinal.remove(&primary)?.into_iter().find(is_lagging));
+
+    lagging_service.map_or(Ok(()), |service| {
+        Err(format!(
+            "{pod} is not a ready endpoint of Service {service} yet"
+        ))
+    })
+}
+
+impl PrimaryMove {
+    /// Adds the Services to move, and the primary's role label. The label is recorded now, because
+    /// once the old pod is deleted, a Service that selects it may not show which cluster it belongs
+    /// to.
+    #[must_use]
+    pub fn with_services(self, snapshot: &Snapshot, services: Vec<String>) -> Self {
+        Self {
+            role_label: primary_label(snapshot, self.from).filter(|_| !services.is_empty()),
+            services,
+            ..self
+        }
+    }
+
+    /// The step that points the Services to the new primary. `None`: they select it already.
+    ///
+    /// # Errors
+    /// The Services could not be read.
+    pub fn repoint_services_step(&self, snapshot: &Snapshot) -> Result<Option<Step>, String> {
+        let services = self.services_to_repoint(snapshot)?;
+        if services.is_empty()
+            && pending_label_changes(snapshot, self.role_label.as_ref(), self.from, self.to)
+                .is_empty()
+        {
+            return Ok(None);
+        }
+
+        let new = snapshot.pod_name(self.to);
+        let label = self
+            .role_label
+            .as_ref()
+            .map(|label| format!(", and move the label {}={} there", label.key, label.value));
+        let description = format!(
+            "point Service {} to {new}{}",
+            self.services.join(" and "),
+            label.unwrap_or_default()
+        );
+        let action = Action::RepointServices {
+            services,
+            from: self.from,
+            to: self.to,
+            role_label: self.role_label.clone(),
+        };
+
+        Ok(Some(Step::new(
+            format!("lead clients to {new}"),
+            description,
+            action,
+        )))
+    }
+
+    /// The Services that still select the old primary.
+    ///
+    /// # Errors
+    /// The Services could not be read.
+    pub fn services_to_repoint(&self, snapshot: &Snapshot) -> Result<Vec<String>, String> {
+        let selecting_old_primary = primary_services(snapshot, self.from)
+            .map_err(|why| format!("the Services could not be read: {why}"))?;
+        Ok(self
+            .services
+            .iter()
+            .filter(|service| selecting_old_primary.contains(service))
+            .cloned()
+            .collect())
+    }
+
+    /// A note on how clients reach the new primary, and what the user has to change for that.
+    #[must_use]
+    pub fn clients_note(&self, snapshot: &Snapshot) -> String {
+        let old = snapshot.pod_name(self.from);
+        let new = snapshot.pod_name(self.to);
+        if self.services.is_empty() {
+            return format!(
+                "No Service is changed: point your clients from {old} to {new} yourself."
+            );
+        }
+
+        let mut sentences = vec![format!(
+            "Clients reach {new} instead of {old} through Service {}.",
+            self.services.join(" and ")
+        )];
+        let (moved, others): (Vec<&Service>, _) =
+            known_services(snapshot).partition(|service| self.services.contains(&service.name));
+        if moved
+            .iter()
+            .any(|service| pinned_ordinal(snapshot, service).is_some())
+        {
+            sentences.push(
+                "If that comes from Git or Helm, change its selector there as well: the next sync would point it back."
+                    .to_owned(),
+            );
+        }
+        if let Some(RoleLabel { key, value, .. }) = &self.role_label {
+            sentences.push(format!(
+                "{new} loses the label {key}={value} when anything but this plugin replaces its pod."
+            ));
+        }
+
+        let stays_with_old_primary = |service: &&Service| match &service.external_name {
+            Some(host) => snapshot.ordinal_for_host(host) == Some(self.from),
+            None => ready_endpoints(snapshot, &service.name).is_some_and(|ready| ready == [&old]),
+        };
+        sentences.extend(
+            others
+                .into_iter()
+                .filter(stays_with_old_primary)
+                .map(|service| {
+                    format!("Service {} still leads to {old} afterwards.", service.name)
+                }),
+        );
+
+        sentences.join(" ")
+    }
+}

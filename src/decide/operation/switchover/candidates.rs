@@ -1,0 +1,146 @@
+//! Chooses the replica that becomes the primary in a planned switchover.
+
+use crate::decide::goal::Goal;
+use crate::decide::manager;
+use crate::decide::operation::checks::expected_topology::replica_lag_seconds;
+use crate::decide::operation::plan::action::PrimaryMove;
+use crate::decide::operation::primary_move::{
+    PromotionObstacle, find_absent_replicas, own_errant_transactions, replica_repair_commands,
+    why_data_may_differ,
+};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
+use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::{SwitchoverRequest, promotion_refusal};
+
+/// Chooses the requested server, or else the eligible replica with the least lag. The inner `Err`
+/// says why none can be promoted.
+///
+/// # Errors
+/// A required fact is not known.
+pub fn choose_new_primary(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Option<Ordinal>,
+    request: &SwitchoverRequest,
+) -> Result<Result<Ordinal, Refusal>, Why> {
+    let obstacle_of = |to: Ordinal| -> Result<Option<PromotionObstacle>, Why> {
+        candidate_obstacle(snapshot, from, to, request.has_external_routing)
+    };
+    if let Some(to) = to {
+        return Ok(obstacle_of(to)?.map_or(Ok(to), |obstacle| {
+            Err(promotion_refusal(
+                snapshot,
+                Goal::Switchover,
+                (from, to),
+                &obstacle,
+            ))
+        }));
+    }
+
+    let mut reasons = Vec::new();
+    for ordinal in replicas_by_lag(snapshot, from) {
+        match obstacle_of(ordinal)? {
+            None => return Ok(Ok(ordinal)),
+            Some(obstacle @ PromotionObstacle::UnfitCandidate(_)) => {
+                reasons.push(obstacle.reason().to_owned());
+            }
+            // This obstacle applies to every other replica as well.
+            Some(obstacle) => {
+                return Ok(Err(promotion_refusal(
+                    snapshot,
+                    Goal::Switchover,
+                    (from, ordinal),
+                    &obstacle,
+                )));
+            }
+        }
+    }
+
+    let summary = format!(
+        "no replica of {} can become the primary",
+        snapshot.target.name
+    );
+    Ok(Err(Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
+        .with_evidence(reasons)
+        .with_commands(replica_repair_commands(snapshot, from))))
+}
+
+/// The move of the primary from one server to the other. With `has_external_routing`, the user
+/// moves the clients.
+///
+/// # Errors
+/// The Services could not be read. The inner error says why the switchover is not possible.
+pub fn plan_primary_move(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    has_external_routing: bool,
+) -> Result<Result<PrimaryMove, PromotionObstacle>, Why> {
+    let absent_replicas = find_absent_replicas(snapshot, from, Some(to));
+    if has_external_routing {
+        Ok(PrimaryMove::without_services(
+            snapshot,
+            from,
+            to,
+            absent_replicas,
+        ))
+    } else {
+        PrimaryMove::for_switchover(snapshot, from, to, absent_replicas)
+    }
+}
+
+/// The replicas of `primary`, the one with the least lag first.
+pub fn replicas_by_lag(snapshot: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
+    let mut replicas: Vec<Ordinal> = snapshot
+        .expected_members()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| *ordinal != primary)
+        .collect();
+    replicas.sort_by_key(|ordinal| {
+        (
+            replica_lag_seconds(snapshot, *ordinal).unwrap_or(u64::MAX),
+            *ordinal,
+        )
+    });
+    replicas
+}
+
+/// What keeps a replica from becoming the primary. mariadb-operator configures the servers itself,
+/// but would promote any replica, so its data is still checked.
+///
+/// # Errors
+/// A required fact is not known.
+pub fn candidate_obstacle(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    has_external_routing: bool,
+) -> Result<Option<PromotionObstacle>, Why> {
+    if !manager::manager_sets_roles(snapshot) {
+        return Ok(plan_primary_move(snapshot, from, to, has_external_routing)?.err());
+    }
+
+    let both = responding_server(snapshot, to)
+        .zip(responding_server(snapshot, from))
+        .filter(|(new, _)| new.galera.is_none());
+    let why = both.and_then(|(new, old)| {
+        let errant = own_errant_transactions(new, old).map(|errant| {
+            format!(
+                "has transactions that {} lacks ({errant})",
+                snapshot.pod_name(from)
+            )
+        });
+        why_data_may_differ(new).or(errant)
+    });
+
+    Ok(
+        why.map(|why| {
+            PromotionObstacle::UnfitCandidate(format!("{} {why}", snapshot.pod_name(to)))
+        }),
+    )
+}

@@ -1,0 +1,123 @@
+//! Settles a dispute: the evidence disagrees about the primary, and the user names it with
+//! `switchover --to`.
+//!
+//! The other servers become read-only, and the named one is promoted, which the journal records. No
+//! data is deleted: a server with transactions of its own stays apart until it is rebuilt.
+
+use crate::decide::disputed_primary::{disputed_candidates, servers_ahead_of};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_MAY_RUN};
+use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::{Switchover, SwitchoverMethod, attach};
+use crate::decide::operation::switchover::failover::{must_be_fenced, primary_may_run_refusal};
+
+/// Begins a switchover that settles a dispute. `None`: the primary is not disputed, or `chosen` is
+/// not one of the candidates.
+pub fn begin_dispute_settlement(
+    snapshot: &Snapshot,
+    chosen: Ordinal,
+) -> Result<Option<BeginDecision<Switchover>>, Why> {
+    let has_no_source =
+        responding_server(snapshot, chosen).is_some_and(|server| server.channels.is_empty());
+    let Some(mut rivals) = disputed_candidates(snapshot).filter(|_| has_no_source) else {
+        return Ok(None);
+    };
+    if !rivals.contains(&chosen) {
+        return Ok(None);
+    }
+    rivals.retain(|rival| *rival != chosen);
+
+    for rival in &rivals {
+        if let Some(refusal) = rival_refusal(snapshot, chosen, *rival)? {
+            return Ok(Some(BeginDecision::Refuse(refusal)));
+        }
+    }
+
+    let from = rivals.first().copied().unwrap_or(chosen);
+    let switchover = Switchover {
+        settles_dispute: true,
+        ..Switchover::new(from, chosen, SwitchoverMethod::AttachReplicas)
+    };
+    Ok(Some(BeginDecision::from_snapshot(snapshot, switchover)))
+}
+
+/// Refuses to let `chosen` replace `rival` if the rival may still accept writes, or has everything
+/// that `chosen` has and more.
+fn rival_refusal(
+    snapshot: &Snapshot,
+    chosen: Ordinal,
+    rival: Ordinal,
+) -> Result<Option<Refusal>, Why> {
+    let name = &snapshot.target.name;
+    let chosen_pod = snapshot.pod_name(chosen);
+    let rival_pod = snapshot.pod_name(rival);
+
+    if let Some(rival_server) = responding_server(snapshot, rival) {
+        let is_behind = servers_ahead_of(snapshot, chosen).contains(&rival)
+            && !servers_ahead_of(snapshot, rival).contains(&chosen);
+        let summary = format!("{rival_pod} has every transaction of {chosen_pod}, and more");
+        let state = &rival_server.gtid.binlog_state;
+        return Ok(is_behind.then(|| {
+            Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
+                .with_evidence([format!("gtid_binlog_state on {rival_pod}: {state}")])
+                .suggest_plugin(&format!("switchover {name} --to {rival_pod}"))
+        }));
+    }
+
+    let retry_command = format!("switchover --to {chosen_pod}");
+    let unfenced_refusal = must_be_fenced(snapshot, rival).then(|| {
+        let summary = format!("{rival_pod} does not respond, but runs and may accept writes");
+        Refusal::new(&PRIMARY_MAY_RUN, summary)
+            .suggest_kubectl(&format!("delete pod {rival_pod}"))
+            .suggest_plugin(&format!("{retry_command} {name}"))
+    });
+    Ok(primary_may_run_refusal(snapshot, rival, &retry_command)?.or(unfenced_refusal))
+}
+
+/// Plans the steps that attach the other servers, with the promotion right after the steps that
+/// make them read-only.
+pub fn decide_dispute_settlement(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
+    let primary = switchover.to;
+    let pod = snapshot.pod_name(switchover.to);
+    let decision = attach::decide_attaching_replicas(snapshot, primary);
+    if switchover.is_moved || responding_server(snapshot, primary).is_none() {
+        return decision;
+    }
+
+    let mut plan = match decision {
+        Decision::Proceed(plan) => plan,
+        _ => Plan::default(),
+    };
+    let read_only_step_count = plan
+        .steps
+        .iter()
+        .take_while(|step| matches!(step.action, Action::MakeReadOnly { .. }))
+        .count();
+    let promotion = Step::new(
+        format!("promote {pod}"),
+        format!("make {pod} writable, and record in the journal that it is the primary"),
+        Action::PromoteReplica {
+            ordinal: primary,
+            semi_sync: None,
+        },
+    );
+    plan.steps
+        .insert(read_only_step_count, promotion.into_irreversible());
+
+    let unresponsive = snapshot
+        .members
+        .keys()
+        .filter(|other| responding_server(snapshot, **other).is_none());
+    plan.notes.extend(unresponsive.map(|other| {
+        let other = snapshot.pod_name(*other);
+        format!("{other} does not respond, and may have transactions that {pod} lacks.")
+    }));
+    Decision::Proceed(plan)
+}

@@ -1,0 +1,370 @@
+//! Elects the replica that replaces a failed primary, and works out what may be lost.
+
+use std::collections::BTreeSet;
+
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::primary_move::{
+    own_errant_transactions, replica_repair_commands, why_cannot_replicate_from, why_not_promotable,
+};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary as rules;
+use crate::model::gtid::{ErrantRange, Gtid, GtidList, GtidState};
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::replication_source::upstream_channel;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+
+use super::fencing::must_be_fenced;
+
+/// The result of an election: the new primary, and the replicas that may have received more.
+#[derive(Debug, PartialEq, Eq)]
+pub struct FailoverElection {
+    pub to: Ordinal,
+    pub forfeited: BTreeSet<Ordinal>,
+    pub losses: Vec<LossToken>,
+}
+
+/// The transactions of the old primary that a replica has received, applied or not. What it wrote
+/// itself does not count.
+fn received_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
+    let applied = &replica.gtid.slave_pos;
+    upstream_channel(snapshot, ordinal).map_or_else(
+        || applied.clone(),
+        |channel| applied.max_per_domain(&channel.gtid_io_pos),
+    )
+}
+
+/// The position that a replica can reach without its source.
+pub fn attainable_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
+    let loses_relay_log =
+        upstream_channel(snapshot, ordinal).is_some_and(|channel| channel.is_stopped());
+    if loses_relay_log {
+        replica.gtid.slave_pos.clone()
+    } else {
+        received_position(snapshot, ordinal, replica)
+    }
+}
+
+/// The transactions that `replica` has `received` beyond `position`. If it has several sources,
+/// only the domains of `position` are from this cluster.
+#[must_use]
+pub fn transactions_beyond(
+    replica: &Server,
+    received: &GtidList,
+    position: &GtidList,
+) -> Vec<ErrantRange> {
+    let is_from_cluster =
+        |gtid: &Gtid| replica.channels.len() < 2 || position.0.contains_key(&gtid.domain);
+    GtidState(
+        received
+            .0
+            .values()
+            .copied()
+            .filter(is_from_cluster)
+            .collect(),
+    )
+    .errant_after(position)
+}
+
+/// The last transaction that a replica wrote itself, as far as that can be seen without the
+/// primary: the replica did not receive it, or another replica has passed its sequence number and
+/// lacks it.
+#[must_use]
+pub fn last_own_write(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Gtid> {
+    let replica = responding_server(snapshot, ordinal)?;
+    let received = received_position(snapshot, ordinal, replica);
+
+    let is_missing_on = |gtid: &Gtid, other: &Server| {
+        other
+            .gtid
+            .slave_pos
+            .0
+            .get(&gtid.domain)
+            .is_some_and(|applied| applied.sequence >= gtid.sequence)
+            && own_errant_transactions(replica, other)
+                .is_some_and(|errant| errant.domain == gtid.domain)
+    };
+
+    let mut own_gtids = replica
+        .gtid
+        .binlog_state
+        .0
+        .iter()
+        .copied()
+        .filter(|gtid| gtid.server == replica.server_id);
+    own_gtids.find(|gtid| {
+        !GtidState(vec![*gtid]).errant_after(&received).is_empty()
+            || responding_servers_except(snapshot, ordinal)
+                .any(|(_, other)| is_missing_on(gtid, other))
+    })
+}
+
+fn responding_servers_except(
+    snapshot: &Snapshot,
+    excluded: Ordinal,
+) -> impl Iterator<Item = (Ordinal, &Server)> {
+    let others = snapshot
+        .objects
+        .stateful_set
+        .desired_ordinals()
+        .filter(move |ordinal| *ordinal != excluded);
+    others.filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
+}
+
+pub fn unresponsive_replicas(snapshot: &Snapshot, from: Ordinal) -> impl Iterator<Item = Ordinal> {
+    snapshot
+        .objects
+        .stateful_set
+        .desired_ordinals()
+        .filter(move |ordinal| *ordinal != from && responding_server(snapshot, *ordinal).is_none())
+}
+
+/// The transactions that replicas have received and that `to` would lack as the primary.
+pub fn transactions_lost_by_promoting(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+) -> Vec<(Ordinal, ErrantRange)> {
+    let Some(position) =
+        responding_server(snapshot, to).map(|new| attainable_position(snapshot, to, new))
+    else {
+        return Vec::new();
+    };
+
+    let surplus_of = |(ordinal, replica)| {
+        transactions_beyond(
+            replica,
+            &received_position(snapshot, ordinal, replica),
+            &position,
+        )
+        .into_iter()
+        .map(move |gtids| (ordinal, gtids))
+    };
+    responding_servers_except(snapshot, from)
+        .flat_map(surplus_of)
+        .collect()
+}
+
+/// The replicas that cannot replicate from `to`, with the reason.
+pub fn unattachable_replicas(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+) -> Vec<(Ordinal, String)> {
+    let lost_transactions = transactions_lost_by_promoting(snapshot, from, to);
+    let reason = |ordinal: Ordinal| match lost_transactions
+        .iter()
+        .find(|(ahead, _)| *ahead == ordinal)
+    {
+        Some((_, gtids)) => Some(format!(
+            "has received transactions that {} lacks ({gtids})",
+            snapshot.pod_name(to)
+        )),
+        None => describe_sql_thread_error(snapshot, ordinal)
+            .or_else(|| why_diverged(snapshot, ordinal, to))
+            .or_else(|| why_cannot_replicate_from(snapshot, ordinal, to)),
+    };
+
+    responding_servers_except(snapshot, from)
+        .filter(|(ordinal, _)| *ordinal != to)
+        .filter_map(|(ordinal, _)| Some((ordinal, reason(ordinal)?)))
+        .collect()
+}
+
+/// Why a server without a source must not become a replica of `to`: it has written transactions of
+/// its own, and would keep them unnoticed.
+fn why_diverged(snapshot: &Snapshot, ordinal: Ordinal, to: Ordinal) -> Option<String> {
+    let replica =
+        responding_server(snapshot, ordinal).filter(|replica| replica.channels.is_empty())?;
+    let errant = own_errant_transactions(replica, responding_server(snapshot, to)?)?;
+    Some(format!(
+        "has transactions that {} lacks ({errant})",
+        snapshot.pod_name(to)
+    ))
+}
+
+/// The replicas that can be promoted, the best first: the least loss, then no writes of its own,
+/// then the most replicas that can attach, then the least left to apply.
+pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
+    let mut eligible: Vec<(Ordinal, &Server)> = responding_servers_except(snapshot, from)
+        .filter(|(ordinal, _)| why_unfit_for_failover(snapshot, *ordinal, from).is_none())
+        .collect();
+
+    let count_transactions = |gtids: &ErrantRange| u128::from(gtids.to - gtids.from) + 1;
+    eligible.sort_by_cached_key(|(ordinal, replica)| {
+        let lost: u128 = transactions_lost_by_promoting(snapshot, from, *ordinal)
+            .iter()
+            .map(|(_, gtids)| count_transactions(gtids))
+            .sum();
+        let backlog: u128 = transactions_beyond(
+            replica,
+            &received_position(snapshot, *ordinal, replica),
+            &replica.gtid.slave_pos,
+        )
+        .iter()
+        .map(count_transactions)
+        .sum();
+        (
+            lost,
+            last_own_write(snapshot, *ordinal).is_some(),
+            unattachable_replicas(snapshot, from, *ordinal).len(),
+            backlog,
+        )
+    });
+
+    eligible.into_iter().map(|(ordinal, _)| ordinal).collect()
+}
+
+/// Elects the best replica, or the requested one. Refuses if none can be promoted, or if a possible
+/// loss was not accepted.
+pub fn elect_new_primary(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    requested: Option<Ordinal>,
+    accepted_loss: Option<&LossToken>,
+) -> Result<FailoverElection, Refusal> {
+    let name = &snapshot.target.name;
+    let ranking = rank_candidates(snapshot, from);
+    if responding_servers_except(snapshot, from).any(|(_, replica)| !replica.read_only) {
+        let summary =
+            format!("a replica of {name} is writable, and no server is promoted beside it");
+        return Err(Refusal {
+            summary,
+            ..no_candidate_refusal(snapshot, from, requested)
+        });
+    }
+
+    let failover_command = |to: Ordinal| format!("failover {name} --to {}", snapshot.pod_name(to));
+    let Some(to) = ranking
+        .iter()
+        .copied()
+        .find(|ordinal| requested.is_none_or(|requested| requested == *ordinal))
+    else {
+        let mut refusal = no_candidate_refusal(snapshot, from, requested);
+        if let Some(best) = ranking.first() {
+            refusal = refusal.suggest_plugin(&failover_command(*best));
+        }
+        return Err(refusal);
+    };
+
+    let (losses, reasons): (Vec<LossToken>, Vec<String>) =
+        failover_losses(snapshot, from, to).into_iter().unzip();
+    let loss = LossToken::join(&losses);
+    if !losses.is_empty()
+        && !accepted_loss.is_some_and(|accepted_loss| accepted_loss.is_same_loss(&loss))
+    {
+        let summary = format!(
+            "a failover to {} may lose transactions",
+            snapshot.pod_name(to)
+        );
+        let mut refusal = Refusal::new(&rules::PROMOTION_MAY_LOSE, summary).with_evidence(reasons);
+        if let Some(best) = ranking.first().filter(|best| **best != to) {
+            refusal = refusal.suggest_plugin(&failover_command(*best));
+        }
+        return Err(refusal.suggest_plugin(&format!(
+            "{} --accept-data-loss={}",
+            failover_command(to),
+            loss.0
+        )));
+    }
+
+    let ahead = transactions_lost_by_promoting(snapshot, from, to)
+        .into_iter()
+        .map(|(ordinal, _)| ordinal);
+    Ok(FailoverElection {
+        to,
+        losses,
+        forfeited: ahead.chain(unresponsive_replicas(snapshot, from)).collect(),
+    })
+}
+
+fn no_candidate_refusal(snapshot: &Snapshot, from: Ordinal, requested: Option<Ordinal>) -> Refusal {
+    let summary = match requested {
+        Some(to) => format!("{} cannot become the primary", snapshot.pod_name(to)),
+        None => format!(
+            "no replica of {} can become the primary",
+            snapshot.target.name
+        ),
+    };
+
+    let unfit_replicas = responding_servers_except(snapshot, from).filter_map(|(ordinal, _)| {
+        Some((ordinal, why_unfit_for_failover(snapshot, ordinal, from)?))
+    });
+    let reasons = unfit_replicas.chain(
+        unresponsive_replicas(snapshot, from)
+            .map(|ordinal| (ordinal, "does not respond".to_owned())),
+    );
+    Refusal::new(&rules::NO_PROMOTABLE_REPLICA, summary)
+        .with_evidence(
+            reasons.map(|(ordinal, why)| format!("{} {why}", snapshot.pod_name(ordinal))),
+        )
+        .with_commands(replica_repair_commands(snapshot, from))
+}
+
+fn why_unfit_for_failover(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Option<String> {
+    why_not_promotable(snapshot, ordinal, from)
+        .or_else(|| describe_sql_thread_error(snapshot, ordinal))
+}
+
+fn describe_sql_thread_error(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+    let error = upstream_channel(snapshot, ordinal)?.sql_error.as_ref()?;
+    Some(format!(
+        "has stopped applying: {} {}",
+        error.code, error.text
+    ))
+}
+
+/// The losses that the user has to accept, each with its reason. Transactions that only a dead
+/// primary has are not listed while its volume stays, because no choice of replica would keep them.
+fn failover_losses(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(LossToken, String)> {
+    let old = snapshot.pod_name(from);
+    let new = snapshot.pod_name(to);
+    let mut losses = Vec::new();
+
+    for pod in unresponsive_replicas(snapshot, from).map(|ordinal| snapshot.pod_name(ordinal)) {
+        losses.push((
+            LossToken(format!("{pod}:unread")),
+            format!("{pod} does not respond, and may have received more than {new}"),
+        ));
+    }
+
+    for (ordinal, gtids) in transactions_lost_by_promoting(snapshot, from, to) {
+        let pod = snapshot.pod_name(ordinal);
+        let why = if ordinal == to {
+            format!(
+                "{pod} has received {gtids}, but its replication was stopped: the server deletes its relay log at the next start"
+            )
+        } else {
+            format!("{pod} has received {gtids}, which {new} would lack")
+        };
+        losses.push((
+            LossToken(format!(
+                "{pod}:{}-{}-{}..{}",
+                gtids.domain, gtids.server, gtids.from, gtids.to
+            )),
+            why,
+        ));
+    }
+
+    if let Some((primary, replica)) =
+        responding_server(snapshot, from).zip(responding_server(snapshot, to))
+    {
+        // Clients may still write there, so only the beginning of the loss is fixed.
+        let position = attainable_position(snapshot, to, replica);
+        let logged = &primary.gtid.binlog_pos;
+        let why = format!(
+            "{old} still runs and is at {logged}, but no replica can connect to it; {new} has received {position}"
+        );
+        losses.push((LossToken(format!("{old}:after:{position}")), why));
+    }
+
+    if snapshot.folder_lost_with_pod(from).is_some() && must_be_fenced(snapshot, from) {
+        let why = format!(
+            "the data of {old} is deleted together with its pod, and may hold transactions that no replica has"
+        );
+        losses.push((LossToken(format!("{old}:unread")), why));
+    }
+
+    losses
+}

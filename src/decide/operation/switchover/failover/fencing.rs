@@ -1,0 +1,172 @@
+//! Checks whether the old primary is certain not to run (safety F1), and fences it if necessary.
+
+use std::time::Duration;
+
+use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::recover::find_death_proof;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary as rules;
+use crate::model::fact::Why;
+use crate::model::kubernetes::{ContainerState, Node, NodeReady, OUT_OF_SERVICE_TAINT};
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::replica::{IoThreadState, ReplicationChannel};
+use crate::model::replication_source::upstream_channel;
+use crate::model::snapshot::Snapshot;
+
+/// Refuses while nothing proves that the old primary does not run on the node of its pod.
+/// `next_command` is the command that continues.
+///
+/// # Errors
+/// A required fact is not known.
+pub fn primary_may_run_refusal(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    next_command: &str,
+) -> Result<Option<Refusal>, Why> {
+    if let ServerAvailability::Unknown(why @ (Why::Forbidden(_) | Why::NotAsked)) =
+        server_availability(snapshot, from)
+    {
+        return Err(why.clone());
+    }
+
+    may_run_on_node_refusal(
+        snapshot,
+        from,
+        snapshot
+            .members
+            .get(&from)
+            .and_then(|member| member.pod.as_ref()?.node.as_ref()),
+        next_command,
+    )
+}
+
+/// Refuses while the named node does not respond, so that the old primary may still run there.
+///
+/// # Errors
+/// The nodes could not be read.
+pub fn may_run_on_node_refusal(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    node_name: Option<&String>,
+    next_command: &str,
+) -> Result<Option<Refusal>, Why> {
+    let Some(node_name) = node_name else {
+        return Ok(None);
+    };
+    let nodes = snapshot.objects.nodes.known().map_err(Clone::clone)?;
+    Ok(nodes
+        .iter()
+        .find(|node| node.name == *node_name && is_node_unresponsive(node))
+        .map(|node| unresponsive_node_refusal(snapshot, from, node, next_command)))
+}
+
+/// Refuses while any node of the Kubernetes cluster does not respond. This is for an old primary
+/// that has not run in its current pod, or has none: an earlier pod that was deleted by force
+/// leaves its server running on such a node.
+#[must_use]
+pub fn may_run_on_any_node_refusal(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    nodes: &[Node],
+) -> Option<Refusal> {
+    nodes
+        .iter()
+        .find(|node| is_node_unresponsive(node))
+        .map(|node| unresponsive_node_refusal(snapshot, from, node, "failover"))
+}
+
+fn is_node_unresponsive(node: &Node) -> bool {
+    node.ready != NodeReady::Yes && !node.is_out_of_service()
+}
+
+fn unresponsive_node_refusal(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    node: &Node,
+    next_command: &str,
+) -> Refusal {
+    let node = &node.name;
+    let pod = snapshot.pod_name(from);
+    let summary =
+        format!("the node {node} does not respond, so {pod} may still run there and accept writes");
+    Refusal::new(&rules::PRIMARY_MAY_RUN, summary)
+        .with_evidence([format!(
+            "node {node}: NotReady. Add the taint only when you know that the machine is off"
+        )])
+        .suggest_kubectl(&format!(
+            "taint node {node} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute"
+        ))
+        .suggest_plugin(&format!("{next_command} {}", snapshot.target.name))
+}
+
+/// Whether the primary responds, but a network partition keeps all replicas from connecting to it:
+/// a switchover is not possible then.
+pub fn is_primary_isolated(snapshot: &Snapshot, from: Ordinal) -> bool {
+    /// Errors of the client library: no connection, unknown host, connection lost.
+    const NETWORK_ERROR_CODES: [u32; 4] = [2002, 2003, 2005, 2013];
+    /// After a restart of the primary, replicas report a network error until their next attempt:
+    /// `MASTER_CONNECT_RETRY` is 60 s by default.
+    const RECONNECT_GRACE_PERIOD: Duration = Duration::from_secs(70);
+
+    // The first attempt after a time-out has no error until it fails.
+    let is_cut_off = |channel: &ReplicationChannel| {
+        channel.io_thread == IoThreadState::Connecting
+            && channel
+                .io_error
+                .as_ref()
+                .is_none_or(|error| NETWORK_ERROR_CODES.contains(&error.code))
+    };
+
+    let mut channels = snapshot
+        .expected_members()
+        .filter_map(|(ordinal, _)| upstream_channel(snapshot, ordinal))
+        .peekable();
+    responding_server(snapshot, from).is_some_and(|primary| primary.uptime > RECONNECT_GRACE_PERIOD)
+        && channels.peek().is_some()
+        && channels.all(is_cut_off)
+}
+
+/// Whether the server has run in its current pod. If so, its volume was mounted there, so no
+/// earlier pod of the same name has it.
+#[must_use]
+pub fn has_run_in_current_pod(snapshot: &Snapshot, from: Ordinal) -> bool {
+    let container = snapshot
+        .members
+        .get(&from)
+        .and_then(|member| database_container(snapshot, member));
+    let is_waiting = |state: &ContainerState| {
+        matches!(
+            state,
+            ContainerState::Waiting { .. } | ContainerState::Unreported
+        )
+    };
+    container.is_some_and(|container| {
+        !is_waiting(&container.state) || container.last_termination.is_some()
+    })
+}
+
+/// Whether the old primary's pod has to be deleted before another server is promoted: its container
+/// runs, and may accept writes at any moment.
+pub fn must_be_fenced(snapshot: &Snapshot, from: Ordinal) -> bool {
+    find_death_proof(snapshot, from).is_none()
+        && !matches!(
+            server_availability(snapshot, from),
+            ServerAvailability::Down
+        )
+}
+
+pub fn fence_step(snapshot: &Snapshot, from: Ordinal) -> Step {
+    let pod = snapshot.pod_name(from);
+    let description = format!(
+        "delete the pod {pod} with a grace period of 1 s, so that its server cannot accept writes any more"
+    );
+    Step::new(
+        format!("fence {pod}"),
+        description,
+        Action::FencePod { ordinal: from },
+    )
+    .into_irreversible()
+}

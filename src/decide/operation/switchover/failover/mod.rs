@@ -1,0 +1,481 @@
+//! `failover`: the primary does not respond, and the replica that has received the most takes its
+//! place.
+//!
+//! No server is promoted while the old primary may still run. What only the old primary has
+//! committed cannot be read now. When it comes back, it replicates from the new one, unless it has
+//! such transactions.
+
+mod election;
+mod fencing;
+mod notes;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use crate::decide::exit::{ServerAvailability, server_availability};
+use crate::decide::finding::Rule;
+use crate::decide::goal::Goal;
+use crate::decide::loss_token::LossToken;
+use crate::decide::manager;
+use crate::decide::operation::checks::expected_topology::permanent_start_failure;
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
+use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE};
+use crate::model::fact::{SqlObstacle, Why};
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+use super::{
+    FailedPrimary, Switchover, SwitchoverMethod, SwitchoverRequest, attach, no_primary_refusal,
+    promotion_refusal, resolve_requested_pod,
+};
+use election::{
+    FailoverElection, attainable_position, elect_new_primary, rank_candidates,
+    transactions_lost_by_promoting, unattachable_replicas, unresponsive_replicas,
+};
+pub use election::{last_own_write, transactions_beyond};
+use fencing::{fence_step, is_primary_isolated, may_run_on_node_refusal};
+pub use fencing::{
+    has_run_in_current_pod, may_run_on_any_node_refusal, must_be_fenced, primary_may_run_refusal,
+};
+use notes::failover_notes;
+pub use notes::failover_remarks;
+
+/// How long the replicas may take to connect to an old primary that is back, and to apply the rest.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long to wait for the old primary once the new one accepts writes.
+const OLD_PRIMARY_RETURN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What the user requests with `failover`.
+#[derive(Clone, Debug, Default)]
+pub struct FailoverRequest {
+    /// The pod that becomes the primary; `None`: the best one.
+    pub to: Option<String>,
+    /// Whether the user moves the clients, so that no Service is changed (`--routing external`).
+    pub has_external_routing: bool,
+    /// The data loss that the user accepts, spelled as in the refusal that named it.
+    pub accepted_loss: Option<LossToken>,
+}
+
+impl FailoverRequest {
+    pub fn command_line_flags(&self) -> String {
+        SwitchoverRequest {
+            to: self.to.clone(),
+            has_external_routing: self.has_external_routing,
+            ..SwitchoverRequest::default()
+        }
+        .command_line_flags()
+    }
+}
+
+pub fn begin_failover(
+    request: &FailoverRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Switchover>, Why> {
+    let name = &snapshot.target.name;
+    let from = match Topology::from_snapshot(snapshot) {
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => primary,
+        Topology::Galera => {
+            let summary = format!(
+                "{name} is a Galera cluster: the other members accept writes without a failover"
+            );
+            return Ok(BeginDecision::Refuse(
+                Refusal::new(&UNSUPPORTED_TOPOLOGY, summary)
+                    .suggest_plugin(&format!("status {name}")),
+            ));
+        }
+        Topology::Unknown { .. }
+        | Topology::Replication {
+            primary: Primary::Unclear,
+        } => {
+            return Err(Why::Failed(
+                "it is unknown which server was the primary: too few servers respond".to_owned(),
+            ));
+        }
+        topology => {
+            return Ok(BeginDecision::Refuse(no_primary_refusal(
+                snapshot, &topology,
+            )));
+        }
+    };
+
+    let is_cut_off = is_primary_isolated(snapshot, from);
+    if let Some(refusal) = manager::refusals::operator_failover_refusal(snapshot, from)
+        .or_else(|| primary_responds_refusal(snapshot, from).filter(|_| !is_cut_off))
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    if let Some(refusal) = primary_may_run_refusal(snapshot, from, "failover")? {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let elected = resolve_requested_pod(snapshot, request.to.as_ref())
+        .and_then(|to| elect_new_primary(snapshot, from, to, request.accepted_loss.as_ref()));
+    let FailoverElection {
+        to,
+        forfeited: forfeited_replicas,
+        losses,
+    } = match elected {
+        Ok(elected) => elected,
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+    };
+
+    let primary_move =
+        match PrimaryMove::for_failover(snapshot, from, to, request.has_external_routing)? {
+            Ok(primary_move) => PrimaryMove {
+                detached_replicas: unattachable_replicas(snapshot, from, to),
+                forfeited_replicas,
+                ..primary_move
+            },
+            Err(obstacle) => {
+                return Ok(BeginDecision::Refuse(promotion_refusal(
+                    snapshot,
+                    Goal::Failover,
+                    (from, to),
+                    &obstacle,
+                )));
+            }
+        };
+
+    let failed_primary = Some(FailedPrimary {
+        pod_uid: pod_uid(snapshot, from),
+        node: snapshot
+            .members
+            .get(&from)
+            .and_then(|member| member.pod.as_ref()?.node.clone()),
+        is_isolated: is_cut_off,
+        losses,
+        detached: primary_move.detached_replicas.clone(),
+        ..FailedPrimary::default()
+    });
+
+    let method = SwitchoverMethod::ReconfigureServers {
+        has_external_routing: request.has_external_routing,
+    };
+    let switchover = Switchover {
+        primary_move: Some(primary_move),
+        failed_primary,
+        ..Switchover::new(from, to, method)
+    };
+    Ok(BeginDecision::from_snapshot(snapshot, switchover))
+}
+
+fn pod_uid(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+    Some(snapshot.members.get(&ordinal)?.pod.as_ref()?.uid.clone())
+}
+
+fn primary_responds_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(from);
+    if responding_server(snapshot, from).is_some() {
+        let refusal = Refusal::new(&PRIMARY_RESPONDS, format!("the primary {pod} responds"));
+        return Some(
+            refusal
+                .suggest_plugin(&format!("switchover {name}"))
+                .suggest_plugin(&format!("status {name}")),
+        );
+    }
+
+    // A server that rejects this login still serves the clients that are connected.
+    let ServerAvailability::Unknown(Why::NoSql { obstacle, message }) =
+        server_availability(snapshot, from)
+    else {
+        return None;
+    };
+    let is_running = matches!(
+        obstacle,
+        SqlObstacle::WrongPassword
+            | SqlObstacle::NoPassword
+            | SqlObstacle::TooManyConnections
+            | SqlObstacle::AccountLimit
+            | SqlObstacle::Tls
+    );
+    is_running.then(|| {
+        let summary =
+            format!("the primary {pod} runs, although it rejects the connection of this command");
+        Refusal::new(&PRIMARY_RESPONDS, summary)
+            .with_evidence([message.clone()])
+            .suggest_plugin(&format!("status {name}"))
+    })
+}
+
+pub fn decide_failover(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+    failed_primary: &FailedPrimary,
+) -> Result<Decision, Why> {
+    let from = switchover.from;
+    let to = switchover.to;
+    let Some(primary_move) = &switchover.primary_move else {
+        return Ok(decide_after_promotion(snapshot, switchover, failed_primary));
+    };
+    let Some(new_primary) = responding_server(snapshot, to) else {
+        return Ok(wait_decision(
+            format!("{} does not respond", snapshot.pod_name(to)),
+            WRITE_OUTAGE_TIMEOUT,
+        ));
+    };
+
+    if primary_move.has_begun_promotion || primary_move.is_promoted(snapshot) {
+        return Ok(run_without_confirmation(
+            primary_move.steps_to_keep_new_primary(snapshot),
+        ));
+    }
+
+    let mut steps = primary_move.forecast_failover_steps(snapshot);
+    let is_same_pod = pod_uid(snapshot, from) == failed_primary.pod_uid;
+    if is_same_pod {
+        if let Some(refusal) = primary_responds_refusal(snapshot, from)
+            .filter(|_| !(failed_primary.is_isolated && is_primary_isolated(snapshot, from)))
+        {
+            return Ok(Decision::Refuse(refusal));
+        }
+        if let Some(refusal) = primary_may_run_refusal(snapshot, from, "operation resume")? {
+            return Ok(Decision::Refuse(refusal));
+        }
+    } else if responding_server(snapshot, from).is_some() {
+        // The old primary is back with all its data before another server was promoted, so the
+        // failover continues as a lossless switchover.
+        return Ok(primary_move.remaining_steps(snapshot).map_or_else(
+            |why| wait_decision(why, CATCH_UP_TIMEOUT),
+            |steps| run_without_confirmation(Ok(steps)),
+        ));
+    } else if let Some(refusal) = may_run_on_node_refusal(
+        snapshot,
+        from,
+        failed_primary.node.as_ref(),
+        "operation resume",
+    )? {
+        // A pod that was deleted by force leaves its server running.
+        return Ok(Decision::Refuse(refusal));
+    }
+
+    if let Some(replica) = unresponsive_replicas(snapshot, from)
+        .find(|ordinal| !primary_move.forfeited_replicas.contains(ordinal))
+    {
+        let why = format!(
+            "{} does not respond, and may have received more; a new `failover` can accept that loss",
+            snapshot.pod_name(replica)
+        );
+        return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT));
+    }
+
+    let position = attainable_position(snapshot, to, new_primary);
+    if is_same_pod && must_be_fenced(snapshot, from) {
+        steps.insert(0, fence_step(snapshot, from));
+    } else if let Some(decision) = reelect_if_behind(snapshot, primary_move) {
+        return Ok(decision);
+    } else if !new_primary.gtid.slave_pos.covers(&position) {
+        // A step of its own: once the promotion is in the journal, nothing is waited for.
+        let pod = snapshot.pod_name(to);
+        let step = Step::new(
+            format!("apply on {pod}"),
+            format!("let {pod} apply its relay log"),
+            Action::ApplyRelayLog { ordinal: to },
+        );
+        steps.insert(
+            0,
+            Step {
+                skips_confirmation: true,
+                ..step
+            },
+        );
+    }
+
+    if let Some(error) = new_primary
+        .channels
+        .iter()
+        .find_map(|channel| channel.sql_error.as_ref())
+    {
+        let why = format!(
+            "{} cannot apply what it has received: {} {}",
+            snapshot.pod_name(to),
+            error.code,
+            error.text
+        );
+        return Ok(stale_election_refusal(
+            snapshot,
+            &NO_PROMOTABLE_REPLICA,
+            why,
+        ));
+    }
+
+    let notes = failover_notes(snapshot, primary_move, &position);
+    Ok(if failed_primary.was_reelected {
+        run_without_confirmation(Ok(steps))
+    } else {
+        Decision::Proceed(Plan {
+            steps,
+            notes,
+            losses: failed_primary.losses.clone(),
+            ..Plan::default()
+        })
+    })
+}
+
+/// Elects another replica if the old primary sent transactions after the election that the elected
+/// replica lacks. `None`: it has all of them.
+fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<Decision> {
+    let from = primary_move.from;
+    let missing_transactions = |to: Ordinal| {
+        transactions_lost_by_promoting(snapshot, from, to)
+            .into_iter()
+            .find(|(ordinal, _)| !primary_move.forfeited_replicas.contains(ordinal))
+    };
+    let (ahead, gtids) = missing_transactions(primary_move.to)?;
+
+    let why = format!(
+        "{} has received {gtids}, which {} lacks",
+        snapshot.pod_name(ahead),
+        snapshot.pod_name(primary_move.to)
+    );
+    let Some(to) = rank_candidates(snapshot, from)
+        .into_iter()
+        .find(|to| missing_transactions(*to).is_none())
+    else {
+        return Some(stale_election_refusal(
+            snapshot,
+            &PROMOTION_MAY_LOSE,
+            format!("{why}, but cannot be promoted"),
+        ));
+    };
+
+    let pod = snapshot.pod_name(to);
+    let elected = PrimaryMove {
+        to,
+        detached_replicas: unattachable_replicas(snapshot, from, to),
+        ..primary_move.clone()
+    };
+    let step = Step::new(
+        format!("elect {pod}"),
+        format!("choose {pod} instead: {why}"),
+        Action::BeginPrimaryMove {
+            primary_move: elected,
+        },
+    );
+
+    // Services that were already moved go back first, because only those of the old primary are
+    // moved to the new one.
+    let has_moved = primary_move
+        .services_to_repoint(snapshot)
+        .is_ok_and(|remaining| remaining != primary_move.services);
+    let revert_services = if has_moved {
+        primary_move.reversed().repoint_services_step(snapshot)
+    } else {
+        Ok(None)
+    };
+
+    Some(run_without_confirmation(revert_services.map(
+        |revert_step| revert_step.into_iter().chain([step]).collect(),
+    )))
+}
+
+/// Refuses because the election no longer holds. A new failover replaces this one.
+fn stale_election_refusal(snapshot: &Snapshot, rule: &'static Rule, why: String) -> Decision {
+    Decision::Refuse(
+        Refusal::new(rule, why).suggest_plugin(&format!("failover {}", snapshot.target.name)),
+    )
+}
+
+/// A plan of steps that follow from what was confirmed, so that the user is not asked again. An
+/// error becomes a wait.
+fn run_without_confirmation(steps: Result<Vec<Step>, String>) -> Decision {
+    match steps {
+        Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+        Ok(steps) => {
+            let steps = steps
+                .into_iter()
+                .map(|step| Step {
+                    skips_confirmation: true,
+                    ..step
+                })
+                .collect();
+            Decision::Proceed(Plan {
+                steps,
+                ..Plan::default()
+            })
+        }
+    }
+}
+
+/// Decides once the new primary accepts writes. The old one gets some time to come back as a
+/// replica.
+fn decide_after_promotion(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+    failed_primary: &FailedPrimary,
+) -> Decision {
+    let from = switchover.from;
+    let to = switchover.to;
+    if responding_server(snapshot, from).is_none() {
+        let since_promotion = switchover
+            .promoted_at
+            .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok());
+        let is_coming_back = matches!(
+            server_availability(snapshot, from),
+            ServerAvailability::NotAcceptingSql
+        ) || is_starting(snapshot, from);
+        let should_wait = is_coming_back
+            && since_promotion
+                .is_some_and(|since_promotion| since_promotion < OLD_PRIMARY_RETURN_TIMEOUT);
+        let why = || {
+            format!(
+                "{} is starting, and becomes a replica then; clients can write meanwhile",
+                snapshot.pod_name(from)
+            )
+        };
+        return if should_wait {
+            wait_decision(why(), 2 * OLD_PRIMARY_RETURN_TIMEOUT)
+        } else {
+            Decision::Done
+        };
+    }
+
+    let mut servers = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.server.known().ok());
+    let knows_account =
+        failed_primary.has_kept_source || servers.any(|server| !server.channels.is_empty());
+    let steps = attach::attach_steps(snapshot, to, &failed_primary.detached).map(|mut steps| {
+        steps
+            .retain(|step| knows_account || !matches!(step.action, Action::RepointReplicas { .. }));
+        if switchover.method
+            == (SwitchoverMethod::ReconfigureServers {
+                has_external_routing: true,
+            })
+        {
+            steps.retain(|step| !matches!(step.action, Action::RepointServices { .. }));
+        }
+        steps
+    });
+
+    match steps {
+        Ok(steps) if steps.is_empty() => attach::ensure_attached_replicate(snapshot, to)
+            .map_or_else(
+                |why| wait_decision(why, 2 * OLD_PRIMARY_RETURN_TIMEOUT),
+                |()| Decision::Done,
+            ),
+        steps => run_without_confirmation(steps),
+    }
+}
+
+/// Whether Kubernetes has a pod for this ordinal that has not started its server yet.
+fn is_starting(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    let pod = snapshot
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref());
+    pod.is_some_and(|pod| pod.deletion_timestamp.is_none() && pod.unscheduled_reason.is_none())
+        && permanent_start_failure(snapshot, ordinal).is_none()
+}

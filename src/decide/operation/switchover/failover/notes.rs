@@ -1,0 +1,162 @@
+//! What the user has to know before and after a failover.
+
+use crate::decide::operation::checks::gates::ordered_ready_blocker;
+use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::plan::action::PrimaryMove;
+use crate::decide::operation::primary_move::own_errant_transactions;
+use crate::decide::operation::switchover::{FailedPrimary, Switchover};
+use crate::model::gtid::GtidList;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+/// The notes for the plan of a failover. `position` is what the new primary will have applied.
+pub fn failover_notes(
+    snapshot: &Snapshot,
+    primary_move: &PrimaryMove,
+    position: &GtidList,
+) -> Vec<String> {
+    let old = snapshot.pod_name(primary_move.from);
+    let new = snapshot.pod_name(primary_move.to);
+    let general_notes = [
+        format!(
+            "{new} has everything up to {position}. What {old} has committed after that is lost for clients; it can be saved to a file \
+             when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
+        ),
+        primary_move.clients_note(snapshot),
+        format!(
+            "Scheduled events (`CREATE EVENT`) stay disabled on {new}: which of them ran on {old} cannot be seen now. Enable them there, and \
+             disable them on {old} when it is back."
+        ),
+    ];
+
+    let mut all_notes = Vec::from(general_notes);
+    all_notes.extend(semi_sync_note(snapshot, primary_move));
+    all_notes.extend(detached_replica_notes(
+        snapshot,
+        &primary_move.detached_replicas,
+        primary_move.to,
+    ));
+    all_notes
+}
+
+/// A note on semi-synchronous replication after the failover. The settings of the old primary
+/// cannot be read, so those of the new one stay as they are.
+fn semi_sync_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<String> {
+    let pod = snapshot.pod_name(primary_move.to);
+    let new_primary = responding_server(snapshot, primary_move.to)?;
+
+    if !new_primary.semi_sync.is_enabled_as_primary {
+        let note = format!(
+            "Commits on {pod} do not wait for a replica until you run `SET GLOBAL rpl_semi_sync_master_enabled = ON` there."
+        );
+        return new_primary.semi_sync.is_enabled_as_replica.then_some(note);
+    }
+
+    let mut replicas = snapshot
+        .expected_members()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| {
+            *ordinal != primary_move.from && primary_move.is_future_replica(*ordinal)
+        });
+    let is_acknowledged = replicas.any(|ordinal| {
+        responding_server(snapshot, ordinal)
+            .is_some_and(|replica| replica.semi_sync.is_enabled_as_replica)
+    });
+    let timeout = new_primary
+        .semi_sync_timeout_ms
+        .filter(|_| !is_acknowledged)?;
+    Some(format!(
+        "{pod} has no semi-synchronous replica: its first commit may wait for {timeout} ms (rpl_semi_sync_master_timeout)."
+    ))
+}
+
+fn detached_replica_notes(
+    snapshot: &Snapshot,
+    replicas: &[(Ordinal, String)],
+    primary: Ordinal,
+) -> impl Iterator<Item = String> {
+    replicas.iter().map(move |(ordinal, why)| {
+        let pod = snapshot.pod_name(*ordinal);
+        let new = snapshot.pod_name(primary);
+        let repair_hint = ordered_ready_blocker(snapshot, *ordinal)
+            .map_or_else(String::new, |why| {
+                format!(" {why}, so repair that pod first.")
+            });
+        format!(
+            "{pod} is left as it is, and does not replicate from {new}: it {why}.{repair_hint} \
+             `kubectl mariadb rebuild {pod}` replaces its data."
+        )
+    })
+}
+
+/// The closing remarks of a failover: every server that does not replicate from the new primary, or
+/// would not stay a replica.
+#[must_use]
+pub fn failover_remarks(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+    failed_primary: &FailedPrimary,
+) -> Vec<String> {
+    let new = snapshot.pod_name(switchover.to);
+    let name = &snapshot.target.name;
+    let absent = snapshot
+        .objects
+        .stateful_set
+        .desired_ordinals()
+        .filter(|ordinal| {
+            *ordinal != switchover.to && responding_server(snapshot, *ordinal).is_none()
+        });
+    let absent_remarks = absent.map(|ordinal| {
+        let pod = snapshot.pod_name(ordinal);
+        let state = if ordinal == switchover.from { "run" } else { "respond" };
+        format!(
+            "{pod} does not {state}. When it is back, make it a replica of {new}: `kubectl mariadb switchover {name} --to {new}`."
+        )
+    });
+
+    let old = snapshot.pod_name(switchover.from);
+    let writable_remark = starts_writable(snapshot, switchover.from).then(|| {
+        format!(
+            "{old} is writable again after every restart: set read_only=ON in its configuration."
+        )
+    });
+
+    absent_remarks
+        .chain(detached_replica_notes(
+            snapshot,
+            &failed_primary.detached,
+            switchover.to,
+        ))
+        .chain(writable_remark)
+        .chain(old_primary_remark(snapshot, switchover))
+        .collect()
+}
+
+/// Why an old primary that is back does not replicate from the new one.
+fn old_primary_remark(snapshot: &Snapshot, switchover: &Switchover) -> Option<String> {
+    let old = snapshot.pod_name(switchover.from);
+    let new = snapshot.pod_name(switchover.to);
+    let old_primary = responding_server(snapshot, switchover.from)?;
+
+    if let Some(primary) = responding_server(snapshot, switchover.to)
+        .filter(|primary| own_errant_transactions(old_primary, primary).is_some())
+    {
+        let errant: Vec<String> = old_primary
+            .errant_against_primary(primary)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        return Some(format!(
+            "{old} has transactions that {new} lacks ({}), so it does not replicate. `kubectl mariadb rebuild {old}` replaces its data.",
+            errant.join(", ")
+        ));
+    }
+
+    let no_source_remark = || {
+        format!(
+            "{old} is back and replicates from no server: `kubectl mariadb status` says how to change that."
+        )
+    };
+    old_primary.channels.is_empty().then(no_source_remark)
+}

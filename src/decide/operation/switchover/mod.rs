@@ -1,0 +1,746 @@
+//! `switchover`: makes another server the primary in a planned way, and moves its clients with it.
+//! No acknowledged row is lost.
+//!
+//! In a plain replication cluster, the plugin reconfigures each server ([`super::primary_move`]).
+//! mariadb-operator moves the primary of its clusters itself, when the `MariaDB` object asks for
+//! it. In a Galera cluster every member is writable, so only the clients move. If the requested
+//! server is the primary already, the servers that do not replicate from it are attached to it.
+
+mod attach;
+mod candidates;
+mod dispute;
+pub mod failover;
+mod galera;
+mod operator;
+pub mod outcome;
+pub mod refusals;
+pub mod scorecard;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary as rules;
+use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+use super::primary_move::{
+    WRITE_OUTAGE_TIMEOUT, absent_replicas_note, find_absent_replicas, own_errant_transactions,
+    routing,
+};
+use crate::decide::goal::Goal;
+use crate::decide::manager;
+use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::stop_record::ClusterStopRecord;
+use refusals::{no_primary_refusal, promotion_refusal};
+
+/// What the user requests with `switchover`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SwitchoverRequest {
+    /// The pod that becomes the primary; `None`: the best one.
+    pub to: Option<String>,
+    /// The pod that must be the primary now.
+    pub expected_primary: Option<String>,
+    /// How many seconds a replica may be behind.
+    pub max_lag_seconds: u64,
+    /// Whether the user moves the clients, so that no Service is changed (`--routing external`).
+    pub has_external_routing: bool,
+    /// How many seconds the clients of a Galera member may take to leave it. `None`: they may stay.
+    pub drain_seconds: Option<u64>,
+}
+
+impl SwitchoverRequest {
+    pub fn command_line_flags(&self) -> String {
+        let to_flag = self
+            .to
+            .as_ref()
+            .map_or_else(String::new, |pod| format!(" --to {pod}"));
+        let expected_flag = self
+            .expected_primary
+            .as_ref()
+            .map_or_else(String::new, |pod| format!(" --expected-primary {pod}"));
+        let routing_flag = if self.has_external_routing {
+            " --routing external"
+        } else {
+            ""
+        };
+        let drain_flag = self
+            .drain_seconds
+            .map_or_else(String::new, |seconds| format!(" --drain {seconds}s"));
+
+        format!("{to_flag}{expected_flag}{routing_flag}{drain_flag}")
+    }
+}
+
+/// What the journal stores about a switchover or a failover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Switchover {
+    pub from: Ordinal,
+    pub to: Ordinal,
+    #[serde(rename = "way")]
+    pub method: SwitchoverMethod,
+    /// The switchover between the servers of a plain StatefulSet, once it has begun.
+    #[serde(default, rename = "handover")]
+    pub primary_move: Option<PrimaryMove>,
+    /// Whether the new server is the primary, or mariadb-operator has been told to promote it.
+    #[serde(default)]
+    #[serde(rename = "moved")]
+    pub is_moved: bool,
+    /// The replicas that ran no server during the switchover.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(rename = "away")]
+    pub absent_replicas: BTreeSet<Ordinal>,
+    /// How long no client could write.
+    #[serde(default)]
+    #[serde(rename = "unwritableMs")]
+    pub write_outage_ms: Option<u64>,
+    /// The state of a failover. `None` in a planned switchover.
+    #[serde(default)]
+    #[serde(rename = "failed")]
+    pub failed_primary: Option<FailedPrimary>,
+    /// When the promotion began.
+    #[serde(default)]
+    #[serde(rename = "promoted")]
+    pub promoted_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<ClientDrain>,
+    /// Whether the evidence disagreed about which server is the primary, and the user has named it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settles_dispute: bool,
+}
+
+/// The closing of the client connections to the old Galera member (`--drain`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientDrain {
+    /// How long the clients may take to finish their transactions.
+    #[serde(rename = "seconds")]
+    pub timeout_seconds: u64,
+    #[serde(default)]
+    #[serde(rename = "done")]
+    pub is_done: bool,
+}
+
+/// What a failover records about the old primary, and about the election of the new one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedPrimary {
+    /// The uid of the old primary's pod. `None`: there was no pod.
+    #[serde(rename = "pod")]
+    pub pod_uid: Option<String>,
+    /// The node of the old primary's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// Whether the new primary has kept its former replication settings, whose account lets the old
+    /// primary replicate from it.
+    #[serde(default)]
+    #[serde(rename = "keepsSource")]
+    pub has_kept_source: bool,
+    /// Whether the old primary responded, but no replica could connect to it.
+    #[serde(default)]
+    #[serde(rename = "isolated")]
+    pub is_isolated: bool,
+    /// The replicas that were left as they are ([`PrimaryMove::detached`]).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub detached: Vec<(Ordinal, String)>,
+    /// Whether a replica other than the confirmed one turned out to have received the most.
+    #[serde(default)]
+    #[serde(rename = "reelected")]
+    pub was_reelected: bool,
+    /// The data losses that the user has accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<LossToken>,
+}
+
+/// What a switchover changes, and who changes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum SwitchoverMethod {
+    /// The plugin reconfigures the servers of a plain StatefulSet. With `has_external_routing`, the
+    /// user moves the clients.
+    #[serde(rename = "servers")]
+    ReconfigureServers {
+        #[serde(rename = "external")]
+        has_external_routing: bool,
+    },
+    /// Only these Services of a Galera cluster are changed.
+    #[serde(rename = "services")]
+    RepointServices { names: Vec<String> },
+    /// mariadb-operator does the switchover.
+    #[serde(rename = "operator")]
+    DelegateToOperator {},
+    /// The requested server is the primary already, and the servers that do not replicate from it
+    /// are attached to it.
+    #[serde(rename = "strays")]
+    AttachReplicas,
+}
+
+pub fn begin_switchover(
+    request: &SwitchoverRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Switchover>, Why> {
+    let name = &snapshot.target.name;
+    let to = match resolve_requested_pod(snapshot, request.to.as_ref()) {
+        Ok(to) => to,
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+    };
+
+    // With `--expected-primary`, the user relies on a primary that is certain.
+    if let Some(chosen) =
+        to.filter(|_| is_plain_replication(snapshot) && request.expected_primary.is_none())
+        && let Some(beginning) = dispute::begin_dispute_settlement(snapshot, chosen)?
+    {
+        return Ok(beginning);
+    }
+
+    let from = match find_current_primary(snapshot, to)? {
+        Ok(from) => from,
+        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+    };
+    let pod = snapshot.pod_name(from);
+    if let Some(expected) = request
+        .expected_primary
+        .as_ref()
+        .filter(|expected| **expected != pod)
+    {
+        let refusal = Refusal::new(
+            &rules::OTHER_PRIMARY,
+            format!("the primary of {name} is {pod}, not {expected}"),
+        );
+        return Ok(BeginDecision::Refuse(
+            refusal.suggest_plugin(&format!("status {name}")),
+        ));
+    }
+
+    let is_plain = is_plain_replication(snapshot);
+    if to == Some(from) {
+        let nothing_to_do = || {
+            Ok(BeginDecision::NothingToDo(format!(
+                "{pod} is the primary of {name} already"
+            )))
+        };
+        return if is_plain {
+            attach::begin_attaching_replicas(snapshot, from)
+        } else {
+            nothing_to_do()
+        };
+    }
+
+    if let Err(why) = ensure_all_caught_up(
+        snapshot,
+        from,
+        &replicas_to_skip(snapshot, from, to),
+        request.max_lag_seconds,
+    ) {
+        let summary =
+            format!("{pod} stays the primary of {name}: not every server has caught up with it");
+        let refusal = Refusal::new(&rules::REPLICAS_BEHIND, summary)
+            .into_transient()
+            .with_evidence([why])
+            .suggest_plugin(&format!("status {name}"));
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let switchover = if manager::manager_sets_roles(snapshot) {
+        let chosen = candidates::choose_new_primary(snapshot, from, to, request)?;
+        operator::ensure_operator_can_switch(snapshot)
+            .and(chosen)
+            .map(|to| Switchover::new(from, to, SwitchoverMethod::DelegateToOperator {}))
+    } else if is_plain {
+        candidates::choose_new_primary(snapshot, from, to, request)?.map(|to| {
+            Switchover::new(
+                from,
+                to,
+                SwitchoverMethod::ReconfigureServers {
+                    has_external_routing: request.has_external_routing,
+                },
+            )
+        })
+    } else {
+        galera::begin_galera_switchover(snapshot, from, to)
+    };
+
+    Ok(match switchover {
+        Ok(mut switchover) => {
+            let is_galera = Topology::from_snapshot(snapshot) == Topology::Galera;
+            switchover.drain = request
+                .drain_seconds
+                .filter(|_| is_galera)
+                .map(|timeout_seconds| ClientDrain {
+                    timeout_seconds,
+                    is_done: false,
+                });
+            BeginDecision::from_snapshot(snapshot, switchover)
+        }
+        Err(refusal) => BeginDecision::Refuse(refusal),
+    })
+}
+
+/// The ordinal of the pod that the user names.
+fn resolve_requested_pod(
+    snapshot: &Snapshot,
+    pod: Option<&String>,
+) -> Result<Option<Ordinal>, Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let Some(pod) = pod else { return Ok(None) };
+    if let Some(ordinal) = Ordinal::from_pod_name(&snapshot.target.name, pod)
+        .filter(|ordinal| set.includes_ordinal(*ordinal))
+    {
+        return Ok(Some(ordinal));
+    }
+
+    let pods: Vec<String> = set
+        .desired_ordinals()
+        .map(|ordinal| snapshot.pod_name(ordinal))
+        .collect();
+    let refusal = Refusal::new(
+        &rules::NO_PROMOTABLE_REPLICA,
+        format!("{pod} is not a pod of {}", set.name),
+    );
+    Err(refusal.with_evidence([format!("its pods: {}", pods.join(", "))]))
+}
+
+/// Finds the current primary. Among independent servers, it is the writable one that the user
+/// names. The inner `Err` refuses because there is none.
+///
+/// # Errors
+/// A required fact is not known.
+fn find_current_primary(
+    snapshot: &Snapshot,
+    requested: Option<Ordinal>,
+) -> Result<Result<Ordinal, Refusal>, Why> {
+    let topology = Topology::from_snapshot(snapshot);
+    let is_eligible = |ordinal: &Ordinal| {
+        let is_writable_source = responding_server(snapshot, *ordinal)
+            .is_some_and(|server| !server.read_only && server.channels.is_empty());
+        is_writable_source && !manager::manager_sets_roles(snapshot)
+    };
+
+    Ok(match topology {
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Ok(primary),
+        Topology::Galera => match operator::operator_reported_primary(snapshot) {
+            Some(primary) => Ok(primary),
+            None => galera::find_writer_member(snapshot)?,
+        },
+        Topology::Unknown { .. }
+        | Topology::Replication {
+            primary: Primary::Unclear,
+        } => {
+            return Err(Why::Failed(
+                "it is unknown which server is the primary: too few servers respond".to_owned(),
+            ));
+        }
+        Topology::Independent => requested
+            .filter(is_eligible)
+            .ok_or_else(|| no_primary_refusal(snapshot, &topology)),
+        Topology::Single
+        | Topology::Replication {
+            primary: Primary::Outside { .. } | Primary::Ambiguous(_),
+        } => Err(no_primary_refusal(snapshot, &topology)),
+    })
+}
+
+impl Switchover {
+    const fn new(from: Ordinal, to: Ordinal, method: SwitchoverMethod) -> Self {
+        Self {
+            from,
+            to,
+            method,
+            primary_move: None,
+            is_moved: false,
+            absent_replicas: BTreeSet::new(),
+            write_outage_ms: None,
+            failed_primary: None,
+            promoted_at: None,
+            drain: None,
+            settles_dispute: false,
+        }
+    }
+
+    /// Records whether the new primary has kept its former replication settings.
+    pub fn record_kept_source(&mut self, is_kept: bool) {
+        if let Some(failed) = &mut self.failed_primary {
+            failed.has_kept_source = is_kept;
+        }
+    }
+
+    /// Whether the old primary does not respond, and no other server was promoted yet.
+    #[must_use]
+    pub const fn is_urgent(&self) -> bool {
+        self.failed_primary.is_some() && self.promoted_at.is_none()
+    }
+
+    /// Whether the old primary is back after a failover, with transactions that the new one lacks.
+    #[must_use]
+    pub fn has_diverged(&self, snapshot: &Snapshot) -> bool {
+        let both = responding_server(snapshot, self.from).zip(responding_server(snapshot, self.to));
+        self.failed_primary.is_some()
+            && self.is_moved
+            && both.is_some_and(|(old, new)| own_errant_transactions(old, new).is_some())
+    }
+
+    /// One note for each server that was to be attached to the primary, and cannot be.
+    fn unattached_notes(&self, snapshot: &Snapshot) -> Vec<String> {
+        match self.method {
+            SwitchoverMethod::AttachReplicas => attach::unattached_notes(snapshot, self.to),
+            _ => Vec::new(),
+        }
+    }
+
+    /// How the servers replicate once the switchover is complete.
+    pub fn target_formation(&self, snapshot: &Snapshot) -> Result<ExpectedTopology, String> {
+        formation_with_primary(snapshot, self.to, true)
+    }
+}
+
+/// The replicas that a switchover in a plain StatefulSet does not wait for.
+fn replicas_to_skip(snapshot: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ordinal> {
+    if is_plain_replication(snapshot) {
+        find_absent_replicas(snapshot, from, to)
+    } else {
+        BTreeSet::new()
+    }
+}
+
+/// Whether the cluster is not Galera, and no operator manages it.
+fn is_plain_replication(snapshot: &Snapshot) -> bool {
+    !manager::manager_sets_roles(snapshot) && Topology::from_snapshot(snapshot) != Topology::Galera
+}
+
+/// Checks that every server except the `excluded` ones responds and has caught up with the primary.
+fn ensure_all_caught_up(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+    excluded: &BTreeSet<Ordinal>,
+    max_lag_seconds: u64,
+) -> Result<(), String> {
+    let writable = responding_server(snapshot, primary).is_none_or(|server| !server.read_only);
+    formation_with_primary(snapshot, primary, writable)?.verify_healthy_with_lag(
+        snapshot,
+        excluded,
+        max_lag_seconds,
+    )
+}
+
+pub fn formation_with_primary(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+    was_writable: bool,
+) -> Result<ExpectedTopology, String> {
+    if Topology::from_snapshot(snapshot) != Topology::Galera {
+        return Ok(ExpectedTopology::Replication {
+            primary,
+            was_writable,
+        });
+    }
+
+    let galera = responding_server(snapshot, primary).and_then(|server| server.galera.as_ref());
+    let galera =
+        galera.ok_or_else(|| format!("{} does not respond", snapshot.pod_name(primary)))?;
+    Ok(ExpectedTopology::Galera {
+        state_uuid: galera.status.cluster_state_uuid,
+    })
+}
+
+impl Procedure for Switchover {
+    fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+        match &self.failed_primary {
+            Some(failed) => failover::decide_failover(snapshot, self, failed),
+            None => decide_switchover(snapshot, self)
+                .map(|decision| galera::with_drain_step(snapshot, self, decision)),
+        }
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stopped: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        let name = &snapshot.target.name;
+        let old = snapshot.pod_name(self.from);
+        let new = snapshot.pod_name(self.to);
+        let all_respond = snapshot
+            .objects
+            .stateful_set
+            .desired_ordinals()
+            .all(|ordinal| responding_server(snapshot, ordinal).is_some());
+        let others = if all_respond {
+            "all others"
+        } else {
+            "the others that respond"
+        };
+
+        OperationSummary::new(
+            match (Topology::from_snapshot(snapshot), &self.failed_primary) {
+                (Topology::Galera, _) => {
+                    format!("New client connections for writes go to {new} instead of {old}.")
+                }
+                (_, None) if !self.unattached_notes(snapshot).is_empty() => {
+                    format!("{new} is the primary of {name}, but not all others replicate from it.")
+                }
+                (_, Some(_)) => format!("{new} is the primary of {name}."),
+                (_, None) => {
+                    format!("{new} is the primary of {name}, and {others} replicate from it.")
+                }
+            },
+        )
+    }
+
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        begun_steps: &[StartedStep],
+    ) -> Decision {
+        plan_switchover_abort(snapshot, self, begun_steps)
+    }
+
+    fn verify_two_checks(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+        aborting: bool,
+    ) -> Result<(), String> {
+        match &self.primary_move {
+            Some(primary_move) if !aborting => primary_move.ensure_no_new_writes(first, second),
+            // The old primary has every transaction, and depends on no other server.
+            _ => Ok(()),
+        }
+    }
+
+    fn revert_after_timeout(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        _begun: &[StartedStep],
+    ) -> Option<Step> {
+        operator::cancel_operator_switchover_step(snapshot, self)
+            .filter(|_| matches!(self.method, SwitchoverMethod::DelegateToOperator { .. }))
+    }
+
+    fn primary_move(&self) -> Option<&PrimaryMove> {
+        self.primary_move.as_ref()
+    }
+
+    fn preflight_queries(&self, snapshot: &Snapshot) -> Vec<PreflightQuery> {
+        let mut inquiries = Vec::new();
+        if self.failed_primary.is_some() && !failover::has_run_in_current_pod(snapshot, self.from) {
+            inquiries.push(PreflightQuery::UnresponsiveNodes(self.from));
+        }
+        if self.method != SwitchoverMethod::AttachReplicas
+            && Topology::from_snapshot(snapshot) != Topology::Galera
+        {
+            inquiries.push(PreflightQuery::ClientActivity {
+                from: self.from,
+                to: self.to,
+            });
+        }
+        if self.failed_primary.is_none() {
+            inquiries.push(PreflightQuery::ReplicaLogins);
+        }
+        inquiries
+    }
+
+    fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
+        let mut lines = Vec::new();
+        if let Some(milliseconds) = self.write_outage_ms {
+            lines.push(format!(
+                "No client could write for {}.{:02} s.",
+                milliseconds / 1000,
+                milliseconds % 1000 / 10
+            ));
+        }
+        if self.drain.is_some_and(|drain| drain.is_done) {
+            lines.push(format!(
+                "The client connections to {} were closed.",
+                snapshot.pod_name(self.from)
+            ));
+        }
+
+        lines.extend(absent_replicas_note(
+            snapshot,
+            self.from,
+            self.to,
+            &self.absent_replicas,
+        ));
+        if let Some(failed) = &self.failed_primary {
+            lines.extend(failover::failover_remarks(snapshot, self, failed));
+        }
+        lines.extend(self.unattached_notes(snapshot));
+        lines
+    }
+
+    fn record_step_start(&mut self, step: &Step, at: Timestamp) {
+        if let Action::PromoteReplica { ordinal, .. } = step.action {
+            if let Some(primary_move) = &mut self.primary_move {
+                primary_move.record_promotion_start(ordinal);
+            }
+            self.promoted_at.get_or_insert(at);
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+        if let Some(time) = learned.write_downtime {
+            self.write_outage_ms = u64::try_from(time.as_millis()).ok();
+        }
+
+        match action {
+            Action::OperatorSwitchover { to } => self.is_moved = *to == self.to,
+            Action::PromoteReplica { .. } if self.settles_dispute => self.is_moved = true,
+            Action::DrainConnections { .. } => {
+                if let Some(drain) = &mut self.drain {
+                    drain.is_done = true;
+                }
+            }
+            Action::BeginPrimaryMove { primary_move } => {
+                if let Some(failed) = &mut self.failed_primary {
+                    failed.was_reelected = true;
+                    failed.detached.clone_from(&primary_move.detached_replicas);
+                }
+                self.to = primary_move.to;
+                self.primary_move = Some(primary_move.clone());
+            }
+            Action::FinishPrimaryMove { ordinal, .. } => {
+                self.is_moved = *ordinal == self.to;
+                self.absent_replicas = self
+                    .primary_move
+                    .take()
+                    .map(|primary_move| primary_move.absent_replicas)
+                    .unwrap_or_default();
+            }
+            _ => {}
+        }
+    }
+
+    /// Adopts the primary that another client has requested from mariadb-operator.
+    fn adopt_external_changes(&mut self, snapshot: &Snapshot, _begun: &[StartedStep]) -> bool {
+        if matches!(self.method, SwitchoverMethod::DelegateToOperator { .. }) {
+            self.is_moved = operator::is_requested_primary(snapshot, self.to);
+        }
+        false
+    }
+}
+
+fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
+    let has_external_routing = match switchover.method {
+        SwitchoverMethod::ReconfigureServers {
+            has_external_routing,
+        } => has_external_routing,
+        SwitchoverMethod::RepointServices { .. } => {
+            return Ok(galera::decide_galera_switchover(snapshot, switchover));
+        }
+        SwitchoverMethod::DelegateToOperator { .. } => {
+            return Ok(operator::decide_operator_switchover(snapshot, switchover));
+        }
+        SwitchoverMethod::AttachReplicas if switchover.settles_dispute => {
+            return Ok(dispute::decide_dispute_settlement(snapshot, switchover));
+        }
+        SwitchoverMethod::AttachReplicas => {
+            return Ok(attach::decide_attaching_replicas(snapshot, switchover.to));
+        }
+    };
+
+    if switchover.is_moved {
+        let health = switchover
+            .target_formation(snapshot)
+            .and_then(|formation| formation.verify_healthy(snapshot, &switchover.absent_replicas));
+        let health =
+            health.and_then(|()| routing::ensure_endpoints_updated(snapshot, switchover.to));
+        return Ok(health.map_or_else(
+            |why| wait_decision(why, CONVERGENCE_TIMEOUT),
+            |()| Decision::Done,
+        ));
+    }
+
+    if let Some(primary_move) = &switchover.primary_move {
+        return Ok(match primary_move.remaining_steps(snapshot) {
+            Ok(steps) => Decision::Proceed(Plan {
+                steps,
+                ..Plan::default()
+            }),
+            Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+        });
+    }
+
+    let from = switchover.from;
+    let to = switchover.to;
+    Ok(
+        match candidates::plan_primary_move(snapshot, from, to, has_external_routing)? {
+            Err(obstacle) => Decision::Refuse(promotion_refusal(
+                snapshot,
+                Goal::Switchover,
+                (from, to),
+                &obstacle,
+            )),
+            Ok(primary_move) => match primary_move.remaining_steps(snapshot) {
+                Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+                Ok(remaining) => {
+                    let mut steps = vec![primary_move.begin_step(snapshot)];
+                    steps.extend(remaining);
+                    let mut notes = vec![primary_move.switchover_note(snapshot)];
+                    notes.extend(absent_replicas_note(
+                        snapshot,
+                        from,
+                        to,
+                        &primary_move.absent_replicas,
+                    ));
+                    Decision::Proceed(Plan {
+                        steps,
+                        notes,
+                        ..Plan::default()
+                    })
+                }
+            },
+        },
+    )
+}
+
+/// The next step of an abort: the old server becomes the primary again, unless the new one may
+/// already have accepted writes.
+fn plan_switchover_abort(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+    begun_steps: &[StartedStep],
+) -> Decision {
+    match &switchover.method {
+        SwitchoverMethod::RepointServices { .. } => {
+            return galera::plan_galera_switchover_abort(snapshot, switchover);
+        }
+        SwitchoverMethod::DelegateToOperator { .. } => {
+            return operator::plan_operator_switchover_abort(snapshot, switchover);
+        }
+        // Replicating from the primary is what these servers need, so it is not reverted.
+        SwitchoverMethod::AttachReplicas => return Decision::Done,
+        SwitchoverMethod::ReconfigureServers { .. } => {}
+    }
+
+    let Some(primary_move) = &switchover.primary_move else {
+        return Decision::Done;
+    };
+    match primary_move.abort_steps(snapshot, begun_steps) {
+        Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+        Ok(steps) if steps.is_empty() => Decision::Done,
+        Ok(steps) => Decision::Proceed(Plan {
+            steps,
+            ..Plan::default()
+        }),
+    }
+}

@@ -1,0 +1,214 @@
+//! A switchover that mariadb-operator performs when `primary.podIndex` of the `MariaDB` object
+//! changes. The operator has no deadline: a server that does not catch up would leave the primary
+//! read-only for hours. The index is therefore changed only while the cluster is healthy, and set
+//! back after a timeout.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::decide::manager::conditions::{operator_busy_reasons, unmet_conditions};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::switchover::refusals::primary_changed_outside_refusal;
+use crate::decide::operation::switchover::{Switchover, formation_with_primary};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::OPERATOR_CANNOT_SWITCH;
+use crate::model::names::Ordinal;
+use crate::model::operator::{ClusterMode, OperatorView};
+use crate::model::snapshot::Snapshot;
+
+use crate::decide::manager::mariadb_object;
+use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
+use crate::decide::operation::operator_settings::wait_for_operator_object;
+
+/// How long a switchover by the operator may take: it waits 10 s for a replica, and then makes two
+/// attempts.
+const OPERATOR_SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Conditions of a Galera cluster that are False while the operator changes it.
+const GALERA_IDLE_CONDITIONS: [&str; 4] =
+    ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
+
+/// The primary of a Galera cluster, as the operator reports it.
+pub fn operator_reported_primary(snapshot: &Snapshot) -> Option<Ordinal> {
+    mariadb_object(snapshot)?.status.current_primary_index
+}
+
+/// Checks that the operator would perform a switchover now.
+pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
+    let name = &snapshot.target.name;
+    let refuse = |summary: String| Refusal::new(&OPERATOR_CANNOT_SWITCH, summary);
+    let Some(view) = mariadb_object(snapshot) else {
+        return Err(
+            refuse(format!("the MariaDB object of {name} cannot be read"))
+                .suggest_plugin(&format!("status {name}")),
+        );
+    };
+
+    if view.spec.is_suspended {
+        let summary =
+            format!("mariadb-operator is suspended for {name}: it would not move the primary");
+        return Err(refuse(summary).suggest_plugin(&format!("unsuspend {name}")));
+    }
+
+    if let Some(max_scale) = &view.spec.max_scale_ref {
+        let summary = format!(
+            "MaxScale {max_scale} moves the primary of {name}, and mariadb-operator does not"
+        );
+        return Err(refuse(summary).suggest_kubectl(&format!("describe maxscale {max_scale}")));
+    }
+
+    let pending_changes = match view.spec.mode {
+        ClusterMode::Replication => operator_busy_reasons(snapshot, view),
+        ClusterMode::Galera | ClusterMode::Standalone => {
+            unmet_conditions(view, &GALERA_IDLE_CONDITIONS).collect()
+        }
+    };
+    if !pending_changes.is_empty() {
+        let summary = format!(
+            "mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle"
+        );
+        return Err(refuse(summary)
+            .into_transient()
+            .with_evidence(pending_changes)
+            .suggest_plugin(&format!("status {name}")));
+    }
+
+    Ok(())
+}
+
+pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
+    let Some(view) = mariadb_object(snapshot) else {
+        return wait_for_operator_object();
+    };
+    if switchover.is_moved && view.spec.primary_index != Some(switchover.to) {
+        return Decision::Refuse(primary_changed_outside_refusal(
+            snapshot,
+            switchover.to,
+            view.spec.primary_index,
+        ));
+    }
+
+    let from = snapshot.pod_name(switchover.from);
+    let to = snapshot.pod_name(switchover.to);
+    if !switchover.is_moved {
+        let description = format!(
+            "let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it"
+        );
+        let description = if view.spec.mode == ClusterMode::Galera {
+            format!("let mariadb-operator point its Services to {to}")
+        } else {
+            description
+        };
+        let steps = vec![Step::new(
+            format!("make {to} the primary"),
+            description,
+            Action::OperatorSwitchover { to: switchover.to },
+        )];
+        return Decision::Proceed(Plan {
+            steps,
+            notes: operator_switchover_notes(snapshot, view, switchover),
+            ..Plan::default()
+        });
+    }
+
+    if view.status.current_primary_index != Some(switchover.to) {
+        return wait_decision(
+            format!(
+                "mariadb-operator has not made {to} the primary yet: {}",
+                view.describe_status()
+            ),
+            OPERATOR_SWITCHOVER_TIMEOUT,
+        );
+    }
+
+    let health = switchover
+        .target_formation(snapshot)
+        .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::new()));
+    if let Err(why) = health {
+        return wait_decision(why, CONVERGENCE_TIMEOUT);
+    }
+
+    finish_operator_switchover(snapshot)
+}
+
+/// Ends a completed switchover, after restoring the semi-sync timeout of the new primary if it is
+/// still lowered.
+fn finish_operator_switchover(snapshot: &Snapshot) -> Decision {
+    match restore_semi_sync_timeout_step(snapshot) {
+        None => Decision::Done,
+        Some(step) => Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }),
+    }
+}
+
+/// The next step of an abort: sets `primary.podIndex` back if the operator has not moved the
+/// primary yet. Otherwise the new primary stays.
+pub fn plan_operator_switchover_abort(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
+    let Some(view) = mariadb_object(snapshot) else {
+        return wait_for_operator_object();
+    };
+
+    if let Some(step) = cancel_operator_switchover_step(snapshot, switchover) {
+        return Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
+    }
+
+    if view.spec.primary_index.is_some()
+        && view.spec.primary_index != view.status.current_primary_index
+    {
+        return wait_decision(
+            format!(
+                "mariadb-operator is moving the primary: {}",
+                view.describe_status()
+            ),
+            OPERATOR_SWITCHOVER_TIMEOUT,
+        );
+    }
+
+    finish_operator_switchover(snapshot)
+}
+
+/// The step that tells the operator to keep the old primary. `None`: no switchover was requested,
+/// or the operator has completed it.
+pub fn cancel_operator_switchover_step(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+) -> Option<Step> {
+    let view = mariadb_object(snapshot)?;
+    let is_under_way = view.spec.primary_index == Some(switchover.to)
+        && view.status.current_primary_index == Some(switchover.from);
+    is_under_way.then(|| {
+        let pod = snapshot.pod_name(switchover.from);
+        let description = format!("tell mariadb-operator to keep {pod} as the primary: the operator makes it writable again");
+        Step::new(format!("keep {pod} the primary"), description, Action::OperatorSwitchover { to: switchover.from })
+    })
+}
+
+fn operator_switchover_notes(
+    snapshot: &Snapshot,
+    view: &OperatorView,
+    switchover: &Switchover,
+) -> Vec<String> {
+    let current_formation = formation_with_primary(snapshot, switchover.from, true).ok();
+    let warning = current_formation
+        .and_then(|formation| formation.operator_switchover_warning(snapshot, &[switchover.from]));
+    let gitops_note = format!(
+        "If MariaDB {} comes from Git, change primary.podIndex there as well: the next sync would move the primary back.",
+        view.name
+    );
+
+    let mut all_notes = Vec::from_iter(warning);
+    all_notes.push(gitops_note);
+    all_notes
+}
+
+/// Whether the `MariaDB` object names this primary.
+#[must_use]
+pub fn is_requested_primary(snapshot: &Snapshot, primary: Ordinal) -> bool {
+    mariadb_object(snapshot).is_some_and(|view| view.spec.primary_index == Some(primary))
+}

@@ -1,0 +1,120 @@
+//! Refusals that all kinds of switchover and failover share.
+
+use crate::decide::disputed_primary::dispute_refusal;
+use crate::decide::goal::Goal;
+use crate::decide::manager;
+use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::primary_move::{PromotionObstacle, replica_repair_commands};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations::{
+    CHANGED_OUTSIDE, REPLICA_RESTARTS_WRITABLE, UNSUPPORTED_TOPOLOGY,
+};
+use crate::decide::rules::primary as rules;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+/// The refusal that explains why `to` cannot become the primary.
+pub fn promotion_refusal(
+    snapshot: &Snapshot,
+    goal: Goal,
+    (from, to): (Ordinal, Ordinal),
+    obstacle: &PromotionObstacle,
+) -> Refusal {
+    let old = snapshot.pod_name(from);
+    let new = snapshot.pod_name(to);
+    let name = &snapshot.target.name;
+    let because = [obstacle.reason().to_owned()];
+
+    match obstacle {
+        PromotionObstacle::NoService(_) => {
+            let summary = format!("clients of {old} would not reach {new}");
+            Refusal::new(&rules::CLIENTS_NOT_REROUTED, summary)
+                .with_evidence(because)
+                .suggest_plugin(&format!(
+                    "{} {name} --to {new} --routing external",
+                    goal.command_name()
+                ))
+        }
+        PromotionObstacle::StartsWritable(_) => {
+            let summary =
+                format!("{old} would be a replica, and would accept writes after its next restart");
+            Refusal::new(&REPLICA_RESTARTS_WRITABLE, summary).with_evidence(because)
+        }
+        PromotionObstacle::UnfitCandidate(_) | PromotionObstacle::UnfitOtherServer(_) => {
+            Refusal::new(
+                &rules::NO_PROMOTABLE_REPLICA,
+                format!("{new} cannot become the primary"),
+            )
+            .with_evidence(because)
+            .with_evidence(missing_settings(snapshot, from, to))
+            .with_commands(replica_repair_commands(snapshot, from))
+        }
+    }
+}
+
+/// The missing settings that require a restart, so that the user learns all of them at once.
+fn missing_settings(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+) -> impl Iterator<Item = String> {
+    let logs_replicated_writes = responding_server(snapshot, to)
+        .is_none_or(|new| new.binlog.is_enabled && new.binlog.logs_replica_updates);
+    let missing = [
+        (!logs_replicated_writes, to, "log_bin, log_slave_updates=ON"),
+        (starts_writable(snapshot, from), from, "read_only=ON"),
+    ];
+    let missing = missing
+        .into_iter()
+        .filter(|(is_missing, ..)| *is_missing && !manager::manager_sets_roles(snapshot));
+    missing.map(|(_, ordinal, setting)| {
+        format!(
+            "required in the configuration of {}: {setting}",
+            snapshot.pod_name(ordinal)
+        )
+    })
+}
+
+/// The refusal for a StatefulSet in which no server is the primary of the others.
+pub fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
+    if let Some(refusal) = dispute_refusal(snapshot) {
+        return refusal;
+    }
+
+    let name = &snapshot.target.name;
+    let problem = match topology {
+        Topology::Single => {
+            "has one server, so there is no other one that could become the primary".to_owned()
+        }
+        Topology::Independent => "has servers that do not replicate from each other".to_owned(),
+        Topology::Replication {
+            primary: Primary::Outside { host, .. },
+        } => {
+            format!("has only replicas: their primary is {host}, outside of this StatefulSet")
+        }
+        _ => "has replicas that do not all replicate from one primary".to_owned(),
+    };
+    Refusal::new(&UNSUPPORTED_TOPOLOGY, format!("{name} {problem}"))
+        .suggest_plugin(&format!("status {name}"))
+}
+
+/// The refusal if another client has chosen a third server as the primary.
+pub fn primary_changed_outside_refusal(
+    snapshot: &Snapshot,
+    requested: Ordinal,
+    current: Option<Ordinal>,
+) -> Refusal {
+    let name = &snapshot.target.name;
+    let to = snapshot.pod_name(requested);
+    let current = current.map_or_else(
+        || "not set".to_owned(),
+        |ordinal| snapshot.pod_name(ordinal),
+    );
+    Refusal::new(
+        &CHANGED_OUTSIDE,
+        format!("another client chose a primary for {name} during this operation; nothing was overwritten"),
+    )
+    .with_evidence([format!("primary that this switchover asked for: {to}"), format!("primary that is asked for now: {current}")])
+}

@@ -1,0 +1,290 @@
+//! The scorecards that the user sees for each server before another one becomes the primary.
+
+use crate::decide::operation::plan::ServerScorecard;
+use crate::decide::operation::primary_move::{PromotionObstacle, why_not_promotable};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::PRIMARY_BUSY;
+use crate::model::activity::Activity;
+use crate::model::fact::Fact;
+use crate::model::gtid::GtidList;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::replica::ReplicationChannel;
+use crate::model::replication_source::upstream_channel;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+
+use super::candidates::{candidate_obstacle, replicas_by_lag};
+use crate::decide::operation::switchover::failover::last_own_write;
+
+type ScorecardRows = Vec<(&'static str, String)>;
+
+const MAX_LISTED_ENTRIES: usize = 3;
+
+/// Refuses if clients would keep the primary from becoming read-only. Unknown activity is no reason
+/// to refuse, because that step has a time limit.
+#[must_use]
+pub fn busy_primary_refusal(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+    activity: &Fact<Activity>,
+) -> Option<Refusal> {
+    let blockers = &activity.known().ok()?.read_only_blockers;
+    let summary = format!(
+        "no client could write until these statements and locks on {} have ended",
+        snapshot.pod_name(primary)
+    );
+    let refusal = Refusal::new(&PRIMARY_BUSY, summary).with_evidence(blockers.clone());
+    (!blockers.is_empty())
+        .then(|| refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
+}
+
+/// The scorecards of the old primary, the new one and the other replicas. `activity` is that on the
+/// old primary, and `None` in a failover.
+#[must_use]
+pub fn build_scorecards(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    activity: Option<&Fact<Activity>>,
+) -> Vec<ServerScorecard> {
+    let others = replicas_by_lag(snapshot, from)
+        .into_iter()
+        .filter(|ordinal| *ordinal != to)
+        .map(|ordinal| (ordinal, "replica"));
+
+    let scorecard_of = |(ordinal, role): (Ordinal, &'static str)| {
+        let mut checks = match snapshot.members.get(&ordinal).map(|member| &member.server) {
+            None => vec![("server", "has no pod".to_owned())],
+            Some(Fact::Unknown(why)) => vec![("server", why.to_string())],
+            Some(Fact::Known(member_server)) if ordinal == from => {
+                primary_rows(member_server, activity)
+            }
+            Some(Fact::Known(member_server)) => {
+                replica_rows(snapshot, ordinal, member_server, from)
+            }
+        };
+
+        checks.push(("location", describe_location(snapshot, ordinal)));
+        if ordinal == from {
+            checks.extend(restart_risk(snapshot).map(|risk| ("restart", risk)));
+        } else {
+            checks.extend(
+                why_not_eligible(snapshot, from, ordinal, activity.is_some())
+                    .map(|why| ("not eligible", why)),
+            );
+        }
+
+        ServerScorecard {
+            pod: snapshot.pod_name(ordinal),
+            role,
+            checks,
+        }
+    };
+
+    [(from, "old primary"), (to, "new primary")]
+        .into_iter()
+        .chain(others)
+        .map(scorecard_of)
+        .collect()
+}
+
+fn why_not_eligible(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    ordinal: Ordinal,
+    is_switchover: bool,
+) -> Option<String> {
+    if !is_switchover {
+        return why_not_promotable(snapshot, ordinal, from);
+    }
+    let Ok(Some(PromotionObstacle::UnfitCandidate(why))) =
+        candidate_obstacle(snapshot, from, ordinal, true)
+    else {
+        return None;
+    };
+    Some(why)
+}
+
+/// A warning if the pod template has a statement that promotes the server. It is only a warning,
+/// because it cannot be seen whether the script runs that statement only under some condition.
+fn restart_risk(snapshot: &Snapshot) -> Option<String> {
+    let statement = snapshot
+        .objects
+        .stateful_set
+        .layout
+        .promoting_statement
+        .as_ref()?;
+    Some(format!(
+        "the pod template contains `{statement}`: if that runs at every start, this server does not stay a replica"
+    ))
+}
+
+fn primary_rows(primary: &Server, activity: Option<&Fact<Activity>>) -> ScorecardRows {
+    let mut checks = vec![
+        ("GTID", format_position(&primary.gtid.binlog_pos)),
+        ("semi-sync", describe_semi_sync(primary)),
+    ];
+    match activity {
+        None => {}
+        Some(Fact::Unknown(why)) => checks.push(("clients", format!("unknown: {why}"))),
+        Some(Fact::Known(activity)) => checks.extend([
+            (
+                "statements",
+                "no long write or DDL, no LOCK TABLES".to_owned(),
+            ),
+            (
+                "transactions",
+                format_list(
+                    &activity.open_transactions,
+                    "will be rolled back: ",
+                    "no long one",
+                ),
+            ),
+            (
+                "backup",
+                match &activity.backup_check_error {
+                    Some(why) if activity.running_backups.is_empty() => format!("unknown: {why}"),
+                    _ => format_list(
+                        &activity.running_backups,
+                        "may fail or block the switchover: ",
+                        "none is running",
+                    ),
+                },
+            ),
+            ("events", format_list(&activity.enabled_events, "", "none")),
+        ]),
+    }
+    checks
+}
+
+fn replica_rows(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    replica: &Server,
+    primary: Ordinal,
+) -> ScorecardRows {
+    let channel = upstream_channel(snapshot, ordinal);
+    let received = channel
+        .filter(|channel| channel.uses_gtid)
+        .map(|channel| format!("received {}, ", format_position(&channel.gtid_io_pos)));
+    let errant = match responding_server(snapshot, primary) {
+        Some(primary) => format_list(&replica.errant_against_primary(primary), "", "none"),
+        None => format_list(
+            last_own_write(snapshot, ordinal).as_slice(),
+            "",
+            "none that the replicas show",
+        ),
+    };
+
+    vec![
+        (
+            "replication",
+            channel.map_or_else(
+                || "has no single source in the cluster".to_owned(),
+                describe_threads,
+            ),
+        ),
+        (
+            "GTID",
+            format!(
+                "{}applied {}",
+                received.unwrap_or_default(),
+                format_position(&replica.gtid.slave_pos)
+            ),
+        ),
+        ("errant GTIDs", errant),
+        ("binary log", describe_binary_log(replica)),
+        ("semi-sync", describe_semi_sync(replica)),
+    ]
+}
+
+fn describe_threads(channel: &ReplicationChannel) -> String {
+    let sql = if channel.is_sql_thread_running {
+        "Yes"
+    } else {
+        "No"
+    };
+    let lag = channel
+        .lag_seconds
+        .map_or_else(|| "lag unknown".to_owned(), |lag| format!("lag {lag} s"));
+    format!(
+        "IO {:?}, SQL {sql}, {lag}, delay {} s{}",
+        channel.io_thread,
+        channel.delay_seconds,
+        channel.error_suffix()
+    )
+}
+
+fn describe_binary_log(server: &Server) -> String {
+    match &server.binlog.start {
+        _ if !server.binlog.is_enabled => "off".to_owned(),
+        _ if !server.binlog.logs_replica_updates => {
+            "only its own writes (log_slave_updates is OFF)".to_owned()
+        }
+        Some(Fact::Known(start)) => start.to_string(),
+        Some(Fact::Unknown(why)) => format!("on; its start is unknown: {why}"),
+        None => "on".to_owned(),
+    }
+}
+
+fn describe_semi_sync(server: &Server) -> String {
+    match (
+        server.semi_sync.is_enabled_as_primary,
+        server.semi_sync.is_enabled_as_replica,
+    ) {
+        (true, true) => "enabled as primary and as replica",
+        (true, false) => "enabled as primary",
+        (false, true) => "enabled as replica",
+        (false, false) => "off",
+    }
+    .to_owned()
+}
+
+fn describe_location(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+    let member = snapshot.members.get(&ordinal);
+    let Some(name) = member.and_then(|member| member.pod.as_ref()?.node.as_ref()) else {
+        return "on no node".to_owned();
+    };
+
+    let zone = match snapshot.objects.nodes.known() {
+        Ok(nodes) => nodes
+            .iter()
+            .find(|node| node.name == *name)
+            .and_then(|node| Some(format!("zone {}", node.zone.as_ref()?))),
+        Err(_) => Some("zone unknown".to_owned()),
+    };
+    let volume = member
+        .and_then(|member| member.files.known().ok())
+        .map(|disk| format!("volume {}% full", disk.space.used_percent()));
+
+    let mut parts = vec![format!("node {name}")];
+    parts.extend(zone);
+    parts.extend(volume);
+    parts.join(", ")
+}
+
+fn format_position(gtids: &GtidList) -> String {
+    if gtids.is_empty() {
+        "nothing".to_owned()
+    } else {
+        gtids.to_string()
+    }
+}
+
+fn format_list(entries: &[impl ToString], prefix: &str, if_empty: &str) -> String {
+    let shown: Vec<String> = entries
+        .iter()
+        .take(MAX_LISTED_ENTRIES)
+        .map(ToString::to_string)
+        .collect();
+    match entries.len() {
+        0 => if_empty.to_owned(),
+        1..=MAX_LISTED_ENTRIES => format!("{prefix}{}", shown.join(", ")),
+        count => format!(
+            "{prefix}{} and {} more",
+            shown.join(", "),
+            count - MAX_LISTED_ENTRIES
+        ),
+    }
+}

@@ -1,0 +1,345 @@
+use super::*;
+use crate::decide::operation::checks::operator_primary::{
+    LOWERED_SEMI_SYNC_TIMEOUT_MS, restore_semi_sync_timeout_step,
+};
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::testing::{NewOperation, try_begin_operation};
+use crate::model::fact::Fact;
+use crate::model::gitops::GitOps;
+use crate::model::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
+use crate::model::testing::{
+    healthy_galera, healthy_replication, operator_condition, operator_managed_replication,
+    operator_view_mut, server_report_mut,
+};
+
+/// Adds a Service that selects only `pod`.
+fn with_service_selecting(mut snapshot: Snapshot, pod: &str) -> Snapshot {
+    let Fact::Known(services) = &mut snapshot.objects.services else {
+        panic!("services")
+    };
+    let mut clients = Service {
+        name: "db-sql".to_owned(),
+        publishes_not_ready_addresses: false,
+        ..services[0].clone()
+    };
+    clients
+        .selector
+        .insert(POD_NAME_LABEL.to_owned(), pod.to_owned());
+    services.push(clients);
+    snapshot
+}
+
+fn try_begin_switchover(
+    snapshot: &Snapshot,
+    request: SwitchoverRequest,
+) -> Result<NewOperation, String> {
+    let describe = |refusal: Refusal| {
+        format!(
+            "{} {} {}",
+            refusal.rule.code,
+            refusal.summary,
+            refusal.evidence.join("; ")
+        )
+    };
+    try_begin_operation(
+        &Intent::Switchover(SwitchoverRequest {
+            max_lag_seconds: 1,
+            ..request
+        }),
+        snapshot,
+    )
+    .map_err(|why| why.map_or_else(|why| why, describe))
+}
+
+fn next_step_ids(snapshot: &Snapshot, operation: &NewOperation) -> Result<Vec<String>, String> {
+    match operation.decide_next(snapshot).unwrap() {
+        Decision::Proceed(plan) => Ok(plan.steps.into_iter().map(|step| step.id).collect()),
+        Decision::Done => Ok(Vec::new()),
+        Decision::Wait { why, .. } => Err(why),
+        Decision::Refuse(refusal) => Err(refusal.summary),
+    }
+}
+
+#[test]
+fn the_eligible_replica_with_the_least_lag_is_chosen() {
+    let snapshot = with_service_selecting(healthy_replication(), "db-0");
+    let chosen = |snapshot: &Snapshot| {
+        try_begin_switchover(snapshot, SwitchoverRequest::default())
+            .map(|mut operation| operation.switchover().to.0)
+    };
+    assert_eq!(chosen(&snapshot), Ok(1));
+
+    let mut behind = snapshot.clone();
+    server_report_mut(&mut behind, 1).channels[0].lag_seconds = Some(1);
+    assert_eq!(chosen(&behind), Ok(2));
+
+    let mut unlogged = behind.clone();
+    server_report_mut(&mut unlogged, 2)
+        .binlog
+        .logs_replica_updates = false;
+    assert_eq!(
+        chosen(&unlogged),
+        Ok(1),
+        "no server could replicate from db-2"
+    );
+
+    server_report_mut(&mut unlogged, 1)
+        .binlog
+        .logs_replica_updates = false;
+    let refusal = chosen(&unlogged).unwrap_err();
+    assert!(
+        refusal.starts_with("MDB794")
+            && refusal.contains("db-1 does not log")
+            && refusal.contains("db-2 does not log"),
+        "{refusal}"
+    );
+
+    let switch_to = |pod: &str| {
+        try_begin_switchover(
+            &snapshot,
+            SwitchoverRequest {
+                to: Some(pod.to_owned()),
+                ..SwitchoverRequest::default()
+            },
+        )
+    };
+    assert_eq!(switch_to("db-2").unwrap().switchover().to, Ordinal(2));
+    assert!(switch_to("db-0").unwrap_err().contains("already"));
+}
+
+#[test]
+fn an_idle_operator_is_asked_to_move_the_primary() {
+    let mut snapshot = operator_managed_replication();
+    for ordinal in 0..3 {
+        server_report_mut(&mut snapshot, ordinal).semi_sync_timeout_ms = Some(10_000);
+    }
+    let mut operation = try_begin_switchover(&snapshot, SwitchoverRequest::default()).unwrap();
+    assert_eq!(
+        next_step_ids(&snapshot, &operation).unwrap(),
+        ["make db-1 the primary"]
+    );
+
+    server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
+    operation.switchover().is_moved = true;
+    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(1));
+    assert!(
+        next_step_ids(&snapshot, &operation)
+            .unwrap_err()
+            .contains("has not made db-1 the primary yet")
+    );
+
+    // The operator has no deadline of its own.
+    let switchover = operation.switchover().clone();
+    let cancel_step = switchover
+        .revert_after_timeout(&snapshot, &operation, &[])
+        .unwrap();
+    assert_eq!(
+        cancel_step.action,
+        Action::OperatorSwitchover { to: Ordinal(0) }
+    );
+
+    operator_view_mut(&mut snapshot)
+        .status
+        .current_primary_index = Some(Ordinal(1));
+    assert_eq!(
+        switchover.revert_after_timeout(&snapshot, &operation, &[]),
+        None
+    );
+    assert!(
+        next_step_ids(&snapshot, &operation).is_err(),
+        "the others do not replicate from it yet"
+    );
+
+    let old = server_report_mut(&mut snapshot, 1).channels.remove(0);
+    server_report_mut(&mut snapshot, 1).read_only = false;
+    for ordinal in [0, 2] {
+        let source_host = old.source_host.replacen("db-0", "db-1", 1);
+        let channel = crate::model::replica::ReplicationChannel {
+            source_host,
+            ..old.clone()
+        };
+        let server = server_report_mut(&mut snapshot, ordinal);
+        (server.channels, server.read_only) = (vec![channel], true);
+    }
+
+    // The plugin was killed before it restored the variable.
+    assert_eq!(
+        next_step_ids(&snapshot, &operation).unwrap(),
+        ["restore rpl_semi_sync_master_timeout of db-1"]
+    );
+    server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(10_000);
+    assert_eq!(
+        next_step_ids(&snapshot, &operation).unwrap(),
+        Vec::<String>::new()
+    );
+
+    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(2));
+    assert!(
+        next_step_ids(&snapshot, &operation)
+            .unwrap_err()
+            .contains("another client chose a primary")
+    );
+}
+
+/// `replication.semiSyncAckTimeout` may be as short.
+#[test]
+fn a_short_wait_for_replicas_that_all_servers_have_stays() {
+    let mut snapshot = operator_managed_replication();
+    for ordinal in 0..3 {
+        server_report_mut(&mut snapshot, ordinal).semi_sync_timeout_ms =
+            Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
+    }
+    assert_eq!(restore_semi_sync_timeout_step(&snapshot), None);
+
+    server_report_mut(&mut snapshot, 2).semi_sync_timeout_ms = Some(700);
+    let action = restore_semi_sync_timeout_step(&snapshot)
+        .expect("a step")
+        .action;
+    assert_eq!(
+        action,
+        Action::SetSemiSyncTimeout {
+            ordinal: Ordinal(0),
+            milliseconds: 700
+        }
+    );
+}
+
+#[test]
+fn a_switchover_is_refused_while_the_operator_is_busy_or_suspended() {
+    let refused = |change: &dyn Fn(&mut Snapshot)| {
+        let mut snapshot = operator_managed_replication();
+        change(&mut snapshot);
+        let refusal =
+            try_begin_operation(&Intent::Switchover(SwitchoverRequest::default()), &snapshot)
+                .unwrap_err()
+                .expect("a refusal");
+        (
+            refusal.may_be_transient,
+            format!("{} {}", refusal.summary, refusal.evidence.join("; ")),
+        )
+    };
+
+    let (is_temporary, suspended) =
+        refused(&|snapshot| operator_view_mut(snapshot).spec.is_suspended = true);
+    assert!(
+        !is_temporary && suspended.contains("suspended"),
+        "{suspended}"
+    );
+    let (is_temporary, max_scale_reason) = refused(&|snapshot| {
+        operator_view_mut(snapshot).spec.max_scale_ref = Some("scale".to_owned());
+    });
+    assert!(
+        !is_temporary && max_scale_reason.contains("MaxScale scale"),
+        "{max_scale_reason}"
+    );
+
+    // Right after a switchover its replicas are not Ready for a moment.
+    for name in ["Updated", "Ready"] {
+        let (is_temporary, busy) = refused(&|snapshot| set_condition_false(snapshot, name));
+        assert!(
+            is_temporary && busy.contains(&format!("condition {name}")),
+            "{busy}"
+        );
+    }
+}
+
+fn set_condition_false(snapshot: &mut Snapshot, name: &str) {
+    let conditions = &mut operator_view_mut(snapshot).status.conditions;
+    conditions.retain(|condition| condition.name != name);
+    conditions.push(operator_condition(name, false, "Updating"));
+}
+
+/// A tool that applies the Service would lead clients back to the old primary, which is read-only
+/// then.
+#[test]
+fn a_service_from_a_repository_is_not_pointed_elsewhere_unless_that_is_paused() {
+    let mut snapshot = with_service_selecting(healthy_replication(), "db-0");
+    let Fact::Known(services) = &mut snapshot.objects.services else {
+        panic!("services")
+    };
+    services
+        .iter_mut()
+        .for_each(|service| service.gitops = Some(GitOps::Argo("shop".to_owned())));
+
+    let why = try_begin_switchover(&snapshot, SwitchoverRequest::default()).unwrap_err();
+    assert!(why.contains("MDB703"), "{why}");
+    assert!(
+        try_begin_switchover(
+            &snapshot,
+            SwitchoverRequest {
+                has_external_routing: true,
+                ..SwitchoverRequest::default()
+            }
+        )
+        .is_ok()
+    );
+}
+
+#[test]
+fn a_galera_switchover_repoints_the_writer_service() {
+    let snapshot = with_service_selecting(healthy_galera(), "db-1");
+    let operation = try_begin_switchover(
+        &snapshot,
+        SwitchoverRequest {
+            to: Some("db-2".to_owned()),
+            ..SwitchoverRequest::default()
+        },
+    )
+    .unwrap();
+    assert_eq!(
+        next_step_ids(&snapshot, &operation).unwrap(),
+        ["lead clients to db-2"]
+    );
+
+    let mut moved = with_service_selecting(healthy_galera(), "db-2");
+    assert_eq!(
+        next_step_ids(&moved, &operation).unwrap_err(),
+        "db-2 is not a ready endpoint of Service db-sql yet"
+    );
+
+    let slice = EndpointSlice {
+        service: "db-sql".to_owned(),
+        endpoints: [("db-2".to_owned(), true)].into(),
+        ..Default::default()
+    };
+    moved.objects.endpoint_slices = Fact::Known(vec![slice]);
+    assert_eq!(
+        next_step_ids(&moved, &operation).unwrap(),
+        Vec::<String>::new()
+    );
+
+    assert!(
+        try_begin_switchover(&healthy_galera(), SwitchoverRequest::default())
+            .unwrap_err()
+            .contains("every member is writable")
+    );
+    let two = with_service_selecting(with_service_selecting(healthy_galera(), "db-1"), "db-0");
+    assert!(
+        try_begin_switchover(&two, SwitchoverRequest::default())
+            .unwrap_err()
+            .contains("several Services")
+    );
+}
+
+/// The operator would promote such a replica.
+#[test]
+fn an_operator_is_not_given_a_replica_with_other_data() {
+    let mut snapshot = operator_managed_replication();
+    server_report_mut(&mut snapshot, 1).channels[0].delay_seconds = 600;
+    assert_eq!(
+        try_begin_switchover(&snapshot, SwitchoverRequest::default())
+            .unwrap()
+            .switchover()
+            .to,
+        Ordinal(2)
+    );
+
+    let id = server_report_mut(&mut snapshot, 2).server_id;
+    server_report_mut(&mut snapshot, 2).gtid.binlog_state = format!("0-{id}-3515").parse().unwrap();
+    let why = try_begin_switchover(&snapshot, SwitchoverRequest::default()).unwrap_err();
+    assert!(
+        why.contains("db-1 has a replication delay")
+            && why.contains("db-2 has transactions that db-0 lacks"),
+        "{why}"
+    );
+}

@@ -1,0 +1,96 @@
+//! Why a command refuses, and what the user can do instead.
+
+mod commands;
+
+use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+
+/// Why a command refuses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    pub rule: &'static Rule,
+    /// One sentence about this cluster.
+    pub summary: String,
+    /// The evidence, each line in the form `source: value`.
+    pub evidence: Vec<String>,
+    /// The commands to run instead, or first.
+    pub suggested_commands: Vec<NextCommand>,
+    /// The reason may be gone after a few seconds, so the command waits that long before it
+    /// refuses. For example, a container that has just started does not respond for a moment, and a
+    /// healthy replica may be two seconds behind in one check.
+    pub may_be_transient: bool,
+}
+
+impl Refusal {
+    pub fn from_finding(finding: &Finding) -> Self {
+        let evidence_lines = finding
+            .evidence
+            .iter()
+            .map(|evidence| format!("{}: {}", evidence.source, evidence.value));
+        let evidence_lines = evidence_lines.collect();
+        let rule = finding.rule;
+        let summary = finding.summary.clone();
+        let suggested_commands = finding.next_commands.clone();
+
+        Self {
+            rule,
+            summary,
+            evidence: evidence_lines,
+            suggested_commands,
+            may_be_transient: rule == &PRIMARY_UNCERTAIN,
+        }
+    }
+
+    pub fn new(rule: &'static Rule, summary: impl Into<String>) -> Self {
+        Self {
+            rule,
+            summary: summary.into(),
+            evidence: Vec::new(),
+            suggested_commands: Vec::new(),
+            may_be_transient: false,
+        }
+    }
+
+    /// Summary and evidence in one line.
+    #[must_use]
+    pub fn summary_with_evidence(&self) -> String {
+        if self.evidence.is_empty() {
+            self.summary.clone()
+        } else {
+            format!("{}: {}", self.summary, self.evidence.join("; "))
+        }
+    }
+
+    #[must_use]
+    pub const fn into_transient(mut self) -> Self {
+        self.may_be_transient = true;
+        self
+    }
+
+    #[must_use]
+    pub fn with_evidence(mut self, reasons: impl IntoIterator<Item = String>) -> Self {
+        self.evidence.extend(reasons);
+        self
+    }
+
+    #[must_use]
+    pub fn with_commands(mut self, commands: Vec<NextCommand>) -> Self {
+        self.suggested_commands.extend(commands);
+        self
+    }
+
+    /// Suggests a `kubectl` command. `arguments` are separated by spaces.
+    #[must_use]
+    pub fn suggest_kubectl(mut self, arguments: &str) -> Self {
+        self.suggested_commands
+            .push(NextCommand::kubectl(arguments));
+        self
+    }
+
+    /// Suggests a `kubectl mariadb` command. `arguments` are separated by spaces.
+    #[must_use]
+    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
+        self.suggested_commands.push(NextCommand::plugin(arguments));
+        self
+    }
+}

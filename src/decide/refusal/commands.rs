@@ -1,0 +1,41 @@
+//! The command to suggest after a refusal that has none of its own (safety H2).
+
+use crate::decide::finding::{NextCommand, Rule};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::{operations, restore, volumes};
+
+impl Refusal {
+    /// The commands to print for the cluster `name`. At least one of them is not `explain`.
+    #[must_use]
+    pub fn next_commands(&self, name: &str) -> Vec<NextCommand> {
+        let mut commands = self.suggested_commands.clone();
+        if commands.iter().all(NextCommand::is_explain) {
+            commands.insert(0, default_command(self.rule, name));
+        }
+        commands
+    }
+}
+
+fn default_command(rule: &Rule, name: &str) -> NextCommand {
+    match *rule {
+        operations::TEMPLATE_BOOTSTRAPS
+        | operations::KILLED_AT_STOP
+        | operations::START_UNPROVEN => NextCommand::kubectl(&format!("edit statefulset {name}")),
+        operations::UNPAUSABLE_CONTROLLER | operations::REPLICA_RESTARTS_WRITABLE => {
+            NextCommand::kubectl(&format!("describe statefulset {name}"))
+        }
+        operations::NO_TEMPLATE => NextCommand::kubectl(&format!("edit mariadb {name}")),
+        operations::CANNOT_HOLD_TRAFFIC => NextCommand::kubectl("get services -o wide"),
+        operations::NO_CLAIM => NextCommand::plugin(&format!("backup create {name}")),
+        volumes::ONE_POD_ONLY => NextCommand::plugin(&format!("pvc list {name}")),
+        // Only the user can choose the image. The placeholder is refused before anything changes.
+        operations::IMAGE_UNUSABLE
+        | operations::NO_PROVIDER
+        | operations::DOWNGRADE
+        | restore::NEWER_BACKUP => NextCommand::plugin(&format!("upgrade {name} --image IMAGE")),
+        _ => NextCommand::plugin(&format!("status {name}")),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,130 @@
+//! What is known about a stopped cluster: the record of the stop, on which `start` relies, and the
+//! positions of its members.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::model::grastate::Grastate;
+use crate::model::names::Ordinal;
+use crate::model::operator::OperatorControls;
+use crate::model::ordinal_range::OrdinalRange;
+
+/// The record of how a cluster was stopped, on which `start` relies.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterStopRecord {
+    #[serde(rename = "at")]
+    pub stopped_at: Timestamp,
+    #[serde(rename = "by")]
+    pub stopped_by: String,
+    /// The range to restore.
+    #[serde(rename = "range")]
+    pub original_range: OrdinalRange,
+    /// `whenScaled` was `Delete` before the stop, and is to be restored.
+    #[serde(rename = "deletedClaims")]
+    pub was_when_scaled_delete: bool,
+    #[serde(rename = "last")]
+    pub last_stopped: Ordinal,
+    pub state_uuid: Uuid,
+    /// The state file of each member after it stopped.
+    #[serde(rename = "positions")]
+    pub grastates: BTreeMap<Ordinal, StoppedGrastate>,
+    /// By pod name, the image that the pod really ran.
+    #[serde(default)]
+    #[serde(rename = "images")]
+    pub pod_images: BTreeMap<String, String>,
+    /// The image in the pod template.
+    #[serde(rename = "image")]
+    pub template_image: String,
+    /// The settings of mariadb-operator before the stop.
+    #[serde(default)]
+    #[serde(rename = "steering")]
+    pub original_operator_settings: Option<OperatorControls>,
+}
+
+/// The bootstrap node, and the state UUID, which must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BootstrapNode {
+    pub ordinal: Ordinal,
+    pub state_uuid: Uuid,
+}
+
+/// The contents of a stopped member's `grastate.dat`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoppedGrastate {
+    pub state_uuid: Uuid,
+    #[serde(with = "as_text")]
+    pub seqno: Option<u64>,
+    pub safe_to_bootstrap: bool,
+    /// There is also a `gvwstate.dat`: the server did not shut down gracefully.
+    #[serde(rename = "unclean")]
+    pub has_gvwstate: bool,
+    /// The data directory that contains the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub datadir: Option<String>,
+}
+
+impl StoppedGrastate {
+    #[must_use]
+    pub fn new(grastate: &Grastate, has_gvwstate: bool, datadir: &str) -> Self {
+        let safe_to_bootstrap = grastate.safe_to_bootstrap == Some(true);
+        let datadir = Some(datadir.to_owned());
+        Self {
+            state_uuid: grastate.uuid,
+            seqno: grastate.seqno,
+            safe_to_bootstrap,
+            has_gvwstate,
+            datadir,
+        }
+    }
+
+    #[must_use]
+    pub const fn was_shut_down_gracefully(&self) -> bool {
+        !self.has_gvwstate && self.seqno.is_some()
+    }
+
+    /// The position and flags, formatted for the user.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let seqno = self
+            .seqno
+            .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+        let gvwstate_note = if self.has_gvwstate {
+            ", gvwstate.dat present"
+        } else {
+            ""
+        };
+
+        format!(
+            "{}:{seqno}, safe_to_bootstrap {}{gvwstate_note}",
+            self.state_uuid,
+            u8::from(self.safe_to_bootstrap)
+        )
+    }
+}
+
+/// Serializes 64-bit numbers as strings, because JavaScript and jq keep only 53 bits.
+mod as_text {
+    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer, de::Error as _};
+
+    #[expect(clippy::ref_option, reason = "the form serde asks for")]
+    pub(super) fn serialize<S: Serializer>(
+        value: &Option<u64>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        value.map(|value| value.to_string()).serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(
+        deserializer: D,
+    ) -> Result<Option<u64>, D::Error> {
+        let text: Option<String> = Option::deserialize(deserializer)?;
+        text.map(|text| text.parse().map_err(D::Error::custom))
+            .transpose()
+    }
+}
