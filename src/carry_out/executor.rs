@@ -625,7 +625,7 @@ impl StepExecutor<'_> {
             .trial_start_helper(ordinal, pod, datadir)
         {
             Ok(start) => start,
-            Err(why) => return Ok(Some(TrialResult::OptionNotRead(why))),
+            Err(why) => return Ok(Some(TrialResult::OptionNotRead(why.to_string()))),
         };
 
         let Some(runner) = self
@@ -666,7 +666,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .check_image_helper(image, provider)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
             .await?
@@ -723,7 +723,7 @@ impl StepExecutor<'_> {
     ) -> Result<StateFileResults, ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
         let template = self.helper_template(set);
-        let helpers: Result<Vec<Helper>, String> = ordinals
+        let helpers: Result<Vec<Helper>, _> = ordinals
             .iter()
             .map(|ordinal| {
                 template.volume_helper(
@@ -734,7 +734,7 @@ impl StepExecutor<'_> {
                 )
             })
             .collect();
-        let helpers = helpers.map_err(ChangeFailure::Rejected)?;
+        let helpers = helpers.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         let Some(runner) = self.prepare_helpers(set, &helpers, dry_run).await? else {
             return Ok(StateFileResults::default());
@@ -771,8 +771,8 @@ impl StepExecutor<'_> {
         let helpers = datadirs
             .iter()
             .map(helper)
-            .collect::<Result<Vec<Helper>, String>>()
-            .map_err(ChangeFailure::Rejected)?;
+            .collect::<Result<Vec<Helper>, _>>()
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         match self.prepare_helpers(set, &helpers, dry_run).await? {
             Some(runner) => Ok(runner.recover_positions(&helpers, snapshot).await),
@@ -791,7 +791,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .write_grastate_helper(ordinal, None, datadir, change)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
             .await?
@@ -822,7 +822,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .write_gvwstate_helper(ordinal, datadir, state_uuid)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
             .await?
@@ -850,7 +850,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
             .await?
@@ -916,7 +916,7 @@ impl StepExecutor<'_> {
             Ok(pod) => pod,
             // The trial start comes first, and refuses for the same reason.
             Err(_) if dry_run => return Ok(()),
-            Err(why) => return Err(ChangeFailure::Rejected(why)),
+            Err(why) => return Err(ChangeFailure::Rejected(why.to_string())),
         };
 
         match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {

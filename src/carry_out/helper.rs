@@ -134,7 +134,8 @@ impl<'a> HelperRunner<'a> {
                     true,
                 )
                 .await?;
-                check_admitted_pod(helper, &pod).map_err(ChangeFailure::Rejected)?;
+                check_admitted_pod(helper, &pod)
+                    .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
                 match create_object(
                     self.api,
                     ResourceKind::Jobs,
@@ -230,7 +231,8 @@ impl<'a> HelperRunner<'a> {
     ) -> Result<(), Why> {
         let log = self.with_pod(helper, |pod| self.read_log(pod)).await?;
         match log {
-            Fact::Known(log) => confirm_grastate_written(&log, change).map_err(Why::Failed),
+            Fact::Known(log) => confirm_grastate_written(&log, change)
+                .map_err(|error| Why::Failed(error.to_string())),
             Fact::Unknown(why) => Err(why),
         }
     }
@@ -238,7 +240,9 @@ impl<'a> HelperRunner<'a> {
     /// Writes `gvwstate.dat`. After an error, the file may or may not have been written.
     pub async fn write_gvwstate(&self, helper: &Helper) -> Result<(), Why> {
         match self.with_pod(helper, |pod| self.read_log(pod)).await? {
-            Fact::Known(log) => confirm_gvwstate_written(&log).map_err(Why::Failed),
+            Fact::Known(log) => {
+                confirm_gvwstate_written(&log).map_err(|error| Why::Failed(error.to_string()))
+            }
             Fact::Unknown(why) => Err(why),
         }
     }
@@ -249,8 +253,10 @@ impl<'a> HelperRunner<'a> {
         match self.with_pod(helper, |pod| self.read_log(pod)).await {
             Ok(Fact::Known(log)) => Ok(match missing_provider(&log) {
                 Some(path) => ImageTestResult::MissingGaleraLibrary(path.to_owned()),
-                None => parse_server_version(&log)
-                    .map_or_else(ImageTestResult::Unusable, ImageTestResult::Version),
+                None => parse_server_version(&log).map_or_else(
+                    |error| ImageTestResult::Unusable(error.to_string()),
+                    ImageTestResult::Version,
+                ),
             }),
             Err(Why::Failed(why)) => Ok(ImageTestResult::Unusable(why)),
             Ok(Fact::Unknown(why)) | Err(why) => {

@@ -53,7 +53,7 @@ pub(super) async fn read_channel_status(
 ) -> Result<ReplicationChannel, ChangeFailure> {
     let rows = connection.query_named_rows("SHOW SLAVE STATUS").await?;
     ReplicationChannel::from_row(rows.first().ok_or(ChangeFailure::Conflict)?)
-        .map_err(ChangeFailure::OutcomeUnknown)
+        .map_err(|error| ChangeFailure::OutcomeUnknown(error.to_string()))
 }
 
 /// Waits briefly for the SQL thread, and returns whether it has applied everything that it can. The

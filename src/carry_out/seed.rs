@@ -105,7 +105,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .seed_helper(ordinal, datadir)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         let seed_donor = SeedDonor {
             api: self.api,
@@ -150,7 +150,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         let seed_donor = SeedDonor {
             api: self.api,
@@ -213,7 +213,7 @@ impl StepExecutor<'_> {
         let helper = self
             .helper_template(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
-            .map_err(ChangeFailure::Rejected)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         if mark.is_some() && !dry_run {
             self.ensure_parked(snapshot, ordinal).await?;
@@ -249,7 +249,8 @@ fn donor_ip(snapshot: &Snapshot, donor: Ordinal) -> Result<&str, ChangeFailure> 
 /// Checks the log of a helper that receives, installs or deletes a copy.
 fn check_copy_log(log: Result<String, Why>, pod: &str) -> Result<(), ChangeFailure> {
     let failed = |why: String| ChangeFailure::Rejected(format!("the copy for {pod} failed: {why}"));
-    confirm_seed_finished(&log.map_err(|why| failed(why.to_string()))?).map_err(failed)
+    confirm_seed_finished(&log.map_err(|why| failed(why.to_string()))?)
+        .map_err(|error| failed(error.to_string()))
 }
 
 /// The server that is copied.

@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+/// An argument is not a duration.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("write a duration as 10s, 500ms, 2m or 1h30m; a bare number is seconds")]
+pub struct InvalidDuration;
+
 /// Parses a duration such as `3`, `3s`, `500ms`, `1.5m` or `1h30m`. A bare number is seconds, as in
 /// kubectl.
-pub fn parse(text: &str) -> Result<Duration, String> {
+pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     parse_seconds(text)
         .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-        .ok_or_else(|| {
-            "write a duration as 10s, 500ms, 2m or 1h30m; a bare number is seconds".to_owned()
-        })
+        .ok_or(InvalidDuration)
 }
 
 fn parse_seconds(text: &str) -> Option<f64> {

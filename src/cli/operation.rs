@@ -236,8 +236,13 @@ impl RestoreArgs {
     }
 }
 
+/// An argument is not of the form `DB.TABLE`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("write DB.TABLE, with backquotes around a name that contains a dot")]
+struct InvalidTableName;
+
 /// Parses `DB.TABLE`, such as `shop.orders`. A name that contains a dot is written in backquotes.
-fn parse_table(text: &str) -> Result<(String, String), &'static str> {
+fn parse_table(text: &str) -> Result<(String, String), InvalidTableName> {
     let parts = match text.strip_prefix('`') {
         Some(quoted) => quoted.split_once("`."),
         None => text.split_once('.'),
@@ -246,7 +251,7 @@ fn parse_table(text: &str) -> Result<(String, String), &'static str> {
         Some((database, table)) if !database.is_empty() && !table.is_empty() => {
             Ok((database.to_owned(), table.to_owned()))
         }
-        _ => Err("write DB.TABLE, with backquotes around a name that contains a dot"),
+        _ => Err(InvalidTableName),
     }
 }
 

@@ -2,28 +2,38 @@
 
 use std::str::FromStr;
 
-use crate::model::target_name::TargetName;
+use crate::model::target_name::{InvalidTargetName, TargetName};
 
 /// The name of a pod on the command line, typed as `POD` or `pod/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodName(pub String);
 
-impl FromStr for PodName {
-    type Err = String;
+/// Why an argument does not name a pod.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidPodName {
+    #[error("'{0}' is no pod: give POD or pod/NAME")]
+    OtherKind(String),
+    /// Another kind follows `pod/`, as in `pod/sts/db`.
+    #[error("give POD or pod/NAME")]
+    SecondKind,
+    #[error(transparent)]
+    Name(#[from] InvalidTargetName),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for PodName {
+    type Err = InvalidPodName;
+
+    fn from_str(text: &str) -> Result<Self, InvalidPodName> {
         let name = match text.split_once('/') {
             None => text,
             Some(("pod" | "pods" | "po", name)) => name,
-            Some((kind, _)) => return Err(format!("'{kind}' is no pod: give POD or pod/NAME")),
+            Some((kind, _)) => return Err(InvalidPodName::OtherKind(kind.to_owned())),
         };
 
         // Pod names are validated like the names of all other objects.
         match name.parse()? {
             TargetName::Any(name) => Ok(Self(name)),
-            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => {
-                Err("give POD or pod/NAME".to_owned())
-            }
+            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => Err(InvalidPodName::SecondKind),
         }
     }
 }

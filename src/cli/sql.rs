@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use clap::Args;
 
-use super::pod_name::PodName;
+use super::pod_name::{InvalidPodName, PodName};
 use crate::decide::sql::ServerSelector;
 use crate::model::target_name::TargetName;
 
@@ -48,19 +48,24 @@ pub struct SqlArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StdinDash;
 
+/// The argument after the cluster is not `-`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("only - may follow the cluster; statements are given with -e")]
+pub struct NotStdinDash;
+
 impl FromStr for StdinDash {
-    type Err = &'static str;
+    type Err = NotStdinDash;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text == "-" {
             Ok(Self)
         } else {
-            Err("only - may follow the cluster; statements are given with -e")
+            Err(NotStdinDash)
         }
     }
 }
 
-fn parse_server_choice(text: &str) -> Result<ServerSelector, String> {
+fn parse_server_choice(text: &str) -> Result<ServerSelector, InvalidPodName> {
     Ok(match text {
         "primary" => ServerSelector::Primary,
         "replica" => ServerSelector::Replica,

@@ -114,7 +114,7 @@ async fn compare_servers(
     let tables = reference
         .list_tables()
         .await
-        .map_err(|why| Failure::new(FailureKind::Unobserved, why))?;
+        .map_err(|why| Failure::new(FailureKind::Unobserved, why.to_string()))?;
     let is_selected =
         |database: &String| args.database.is_empty() || args.database.contains(database);
     if let Some(missing) = args

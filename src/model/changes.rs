@@ -57,13 +57,20 @@ pub struct LoggedTransaction {
     pub gtid: Gtid,
 }
 
+/// A line of `mariadb-binlog` that lacks the time or the GTID of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{line}` is no transaction")]
+pub struct InvalidGtidLine {
+    line: String,
+}
+
 /// Parses a GTID line of `mariadb-binlog`, whose time is in UTC:
 /// `#261223  3:12:52 server id 3000  end_log_pos 383 CRC32 0x2be7898f GTID 0-3000-7 ddl
 /// thread_id=9`.
 impl FromStr for LoggedTransaction {
-    type Err = String;
+    type Err = InvalidGtidLine;
 
-    fn from_str(line: &str) -> Result<Self, String> {
+    fn from_str(line: &str) -> Result<Self, InvalidGtidLine> {
         let mut words = line
             .strip_prefix('#')
             .unwrap_or_default()
@@ -85,7 +92,9 @@ impl FromStr for LoggedTransaction {
             })
         };
 
-        parse_words().ok_or_else(|| format!("`{line}` is no transaction"))
+        parse_words().ok_or_else(|| InvalidGtidLine {
+            line: line.to_owned(),
+        })
     }
 }
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::grastate::Grastate;
 use super::gtid::GtidState;
 use super::gvwstate::Gvwstate;
+use super::state_file_error::StateFileError;
 
 /// One check of a data directory, and of the server process in the same container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -172,7 +173,10 @@ pub enum StateFile<T> {
 
 impl<T> StateFile<T> {
     /// Parses a file, given its bytes (`None`: there is no such file) and the parser of its text.
-    pub fn from_bytes(bytes: Option<&[u8]>, parse: impl FnOnce(&str) -> Result<T, String>) -> Self {
+    pub fn from_bytes(
+        bytes: Option<&[u8]>,
+        parse: impl FnOnce(&str) -> Result<T, StateFileError>,
+    ) -> Self {
         let Some(bytes) = bytes else {
             return Self::Absent;
         };
@@ -185,7 +189,7 @@ impl<T> StateFile<T> {
             Ok(value) => Self::Parsed(value),
             Err(problem) => Self::Malformed {
                 text: text.into_owned(),
-                problem,
+                problem: problem.to_string(),
             },
         }
     }

@@ -91,6 +91,19 @@ impl fmt::Display for StorageMedium {
     }
 }
 
+/// Why no single PVC contains all files of a database.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DataNotOnOnePvc {
+    #[error("{pod} keeps its {contents} in {path}, outside of its data directory")]
+    SeparateFolder {
+        pod: String,
+        contents: FolderContents,
+        path: String,
+    },
+    #[error("the data directory of {pod} is not on a PVC")]
+    NoPvc { pod: String },
+}
+
 impl Snapshot {
     /// The directories of the server with this ordinal, the data directory first. For a member that
     /// does not respond, they are taken from another member with the same pod template. If no
@@ -155,10 +168,7 @@ impl Snapshot {
     }
 
     /// The PVC that contains all files of the database of this ordinal.
-    ///
-    /// # Errors
-    /// A sentence that says which files are stored elsewhere.
-    pub fn data_pvc_name(&self, ordinal: Ordinal) -> Result<String, String> {
+    pub fn data_pvc_name(&self, ordinal: Ordinal) -> Result<String, DataNotOnOnePvc> {
         let pod = self.pod_name(ordinal);
         let mut folders = self
             .server_folders(ordinal)
@@ -166,10 +176,11 @@ impl Snapshot {
             .filter(|folder| folder.contents != FolderContents::BinaryLogs);
 
         match (folders.next(), folders.next()) {
-            (_, Some(other)) => Err(format!(
-                "{pod} keeps its {} in {}, outside of its data directory",
-                other.contents, other.path
-            )),
+            (_, Some(other)) => Err(DataNotOnOnePvc::SeparateFolder {
+                pod,
+                contents: other.contents,
+                path: other.path,
+            }),
             (
                 Some(ServerFolder {
                     medium: StorageMedium::Claim(claim),
@@ -177,7 +188,7 @@ impl Snapshot {
                 }),
                 None,
             ) => Ok(claim),
-            _ => Err(format!("the data directory of {pod} is not on a PVC")),
+            _ => Err(DataNotOnOnePvc::NoPvc { pod }),
         }
     }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::position::{parse_seqno, parse_uuid};
+use super::state_file_error::StateFileError;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,10 +36,7 @@ impl Grastate {
     /// Parses `grastate.dat` as Galera does: one `key: value` per line, and the last of a repeated
     /// key wins. Comments, unknown keys, carriage returns and the spaces with which Galera pads a
     /// rewritten file (also after the last newline) are ignored.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing or unreadable.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, StateFileError> {
         let mut version = None;
         let mut uuid = None;
         let mut seqno = None;
@@ -60,7 +58,9 @@ impl Grastate {
                     safe_to_bootstrap = Some(match value {
                         "0" => false,
                         "1" => true,
-                        other => return Err(format!("safe_to_bootstrap is `{other}`, not 0 or 1")),
+                        other => {
+                            return Err(StateFileError::InvalidSafeToBootstrap(other.to_owned()));
+                        }
                     });
                 }
                 _ => {}
@@ -69,8 +69,8 @@ impl Grastate {
 
         Ok(Self {
             version,
-            uuid: uuid.ok_or("it has no `uuid:` line")?,
-            seqno: seqno.ok_or("it has no `seqno:` line")?,
+            uuid: uuid.ok_or(StateFileError::MissingLine { key: "uuid" })?,
+            seqno: seqno.ok_or(StateFileError::MissingLine { key: "seqno" })?,
             safe_to_bootstrap,
         })
     }

@@ -226,12 +226,26 @@ fn write_gtids<'a>(
     Ok(())
 }
 
-impl FromStr for Gtid {
-    type Err = String;
+/// Why a text is not a GTID, a GTID position or a GTID state.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidGtid {
+    #[error("`{0}` is no GTID (DOMAIN-SERVER-SEQUENCE)")]
+    Malformed(String),
+    #[error("the position `{text}` names domain {domain} twice")]
+    DuplicateDomain { text: String, domain: u32 },
+    #[error("the state `{text}` names server {server} of domain {domain} twice")]
+    DuplicateServer {
+        text: String,
+        server: u32,
+        domain: u32,
+    },
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        parse_gtid(text.trim())
-            .ok_or_else(|| format!("`{text}` is no GTID (DOMAIN-SERVER-SEQUENCE)"))
+impl FromStr for Gtid {
+    type Err = InvalidGtid;
+
+    fn from_str(text: &str) -> Result<Self, InvalidGtid> {
+        parse_gtid(text.trim()).ok_or_else(|| InvalidGtid::Malformed(text.to_owned()))
     }
 }
 
@@ -254,16 +268,16 @@ fn parse_gtid(text: &str) -> Option<Gtid> {
 }
 
 impl FromStr for GtidList {
-    type Err = String;
+    type Err = InvalidGtid;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidGtid> {
         let mut list = BTreeMap::new();
         for gtid in parse_gtids(text)? {
             if let Some(other) = list.insert(gtid.domain, gtid) {
-                return Err(format!(
-                    "the position `{text}` names domain {} twice",
-                    other.domain
-                ));
+                return Err(InvalidGtid::DuplicateDomain {
+                    text: text.to_owned(),
+                    domain: other.domain,
+                });
             }
         }
         Ok(Self(list))
@@ -271,25 +285,26 @@ impl FromStr for GtidList {
 }
 
 impl FromStr for GtidState {
-    type Err = String;
+    type Err = InvalidGtid;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidGtid> {
         let state = parse_gtids(text)?;
         let mut unique_keys = BTreeSet::new();
         match state
             .iter()
             .find(|gtid| !unique_keys.insert((gtid.domain, gtid.server)))
         {
-            Some(gtid) => Err(format!(
-                "the state `{text}` names server {} of domain {} twice",
-                gtid.server, gtid.domain
-            )),
+            Some(gtid) => Err(InvalidGtid::DuplicateServer {
+                text: text.to_owned(),
+                server: gtid.server,
+                domain: gtid.domain,
+            }),
             None => Ok(Self(state)),
         }
     }
 }
 
-fn parse_gtids(text: &str) -> Result<Vec<Gtid>, String> {
+fn parse_gtids(text: &str) -> Result<Vec<Gtid>, InvalidGtid> {
     if text.trim().is_empty() {
         Ok(Vec::new())
     } else {
@@ -301,9 +316,9 @@ fn parse_gtids(text: &str) -> Result<Vec<Gtid>, String> {
 macro_rules! as_text {
     ($($kind:ty),*) => {$(
         impl TryFrom<String> for $kind {
-            type Error = String;
+            type Error = InvalidGtid;
 
-            fn try_from(text: String) -> Result<Self, String> {
+            fn try_from(text: String) -> Result<Self, InvalidGtid> {
                 text.parse()
             }
         }

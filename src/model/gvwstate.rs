@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::position::parse_uuid;
+use super::state_file_error::StateFileError;
 
 /// The view type of a Primary component; Galera saves no other.
-const PRIMARY_VIEW_TYPE: &str = "3";
+pub(super) const PRIMARY_VIEW_TYPE: &str = "3";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,10 +28,7 @@ pub struct Gvwstate {
 impl Gvwstate {
     /// Parses `gvwstate.dat`. A restarting server waits for all `members` before it does anything
     /// else.
-    ///
-    /// # Errors
-    /// A sentence that says what is missing or unreadable.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, StateFileError> {
         let mut my_uuid = None;
         let mut view = None;
         let mut bootstrap = None;
@@ -43,7 +41,7 @@ impl Gvwstate {
             let mut next_word = || {
                 words
                     .next()
-                    .ok_or_else(|| format!("the line `{}` ends too early", line.trim()))
+                    .ok_or_else(|| StateFileError::TruncatedLine(line.trim().to_owned()))
             };
 
             match key.trim() {
@@ -51,9 +49,7 @@ impl Gvwstate {
                 "view_id" => {
                     let kind = next_word()?;
                     if kind != PRIMARY_VIEW_TYPE {
-                        return Err(format!(
-                            "the view is of type {kind}, not {PRIMARY_VIEW_TYPE} (Primary)"
-                        ));
+                        return Err(StateFileError::NonPrimaryView(kind.to_owned()));
                     }
                     let uuid = parse_uuid(next_word()?)?;
                     let number = next_word()?;
@@ -61,7 +57,7 @@ impl Gvwstate {
                         uuid,
                         number
                             .parse()
-                            .map_err(|_| format!("`{number}` is no view number"))?,
+                            .map_err(|_| StateFileError::InvalidViewNumber(number.to_owned()))?,
                     ));
                 }
                 "bootstrap" => bootstrap = Some(next_word()? != "0"),
@@ -72,19 +68,20 @@ impl Gvwstate {
                         uuid,
                         segment
                             .parse()
-                            .map_err(|_| format!("`{segment}` is no segment"))?,
+                            .map_err(|_| StateFileError::InvalidSegment(segment.to_owned()))?,
                     );
                 }
                 _ => {}
             }
         }
 
-        let (view_uuid, view_number) = view.ok_or("it has no `view_id:` line")?;
+        let (view_uuid, view_number) =
+            view.ok_or(StateFileError::MissingLine { key: "view_id" })?;
         Ok(Self {
-            my_uuid: my_uuid.ok_or("it has no `my_uuid:` line")?,
+            my_uuid: my_uuid.ok_or(StateFileError::MissingLine { key: "my_uuid" })?,
             view_uuid,
             view_number,
-            is_bootstrap_view: bootstrap.ok_or("it has no `bootstrap:` line")?,
+            is_bootstrap_view: bootstrap.ok_or(StateFileError::MissingLine { key: "bootstrap" })?,
             members,
         })
     }

@@ -45,6 +45,7 @@ pub mod server;
 pub mod snapshot;
 pub mod sql;
 pub mod start_failure;
+pub mod state_file_error;
 pub mod table;
 pub mod target_name;
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::gtid::Gtid;
+use super::gtid::{Gtid, InvalidGtid};
 
 /// The position of one data directory. Seqnos of different state UUIDs cannot be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,12 +18,27 @@ pub struct GaleraPosition {
     pub gtid: Option<Gtid>,
 }
 
+/// Why a Galera position, or one of its parts, cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidPosition {
+    #[error("`{0}` is no position (UUID:SEQNO)")]
+    Malformed(String),
+    #[error("`{0}` is no UUID")]
+    Uuid(String),
+    #[error("`{0}` is no seqno")]
+    Seqno(String),
+    #[error(transparent)]
+    Gtid(#[from] InvalidGtid),
+    #[error("the server's log contains no recovered position")]
+    NotInLog,
+}
+
 impl GaleraPosition {
-    /// Parses `UUID:SEQNO[,GTID]`. The error is a sentence that says which part is unreadable.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// Parses `UUID:SEQNO[,GTID]`.
+    pub fn parse(text: &str) -> Result<Self, InvalidPosition> {
         let (uuid, rest) = text
             .split_once(':')
-            .ok_or_else(|| format!("`{text}` is no position (UUID:SEQNO)"))?;
+            .ok_or_else(|| InvalidPosition::Malformed(text.to_owned()))?;
         let (seqno, gtid) = match rest.split_once(',') {
             Some((seqno, gtid)) => (seqno, Some(gtid.parse()?)),
             None => (rest, None),
@@ -43,7 +58,7 @@ impl GaleraPosition {
     ///
     /// # Errors
     /// The log has no such line, or the line is unreadable.
-    pub fn from_recover_log(log: &str) -> Result<Option<Self>, String> {
+    pub fn from_recover_log(log: &str) -> Result<Option<Self>, InvalidPosition> {
         const RECOVERED_POSITION_PREFIX: &str = "WSREP: Recovered position: ";
         const RECOVERY_SKIPPED_MESSAGE: &str = "WSREP: disabled, skipping position recovery";
 
@@ -54,7 +69,7 @@ impl GaleraPosition {
         {
             Some((_, position)) => Self::parse(position.trim_end()).map(Some),
             None if log.contains(RECOVERY_SKIPPED_MESSAGE) => Ok(None),
-            None => Err("the server's log contains no recovered position".to_owned()),
+            None => Err(InvalidPosition::NotInLog),
         }
     }
 
@@ -81,17 +96,17 @@ impl fmt::Display for GaleraPosition {
 }
 
 impl FromStr for GaleraPosition {
-    type Err = String;
+    type Err = InvalidPosition;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidPosition> {
         Self::parse(text)
     }
 }
 
 impl TryFrom<String> for GaleraPosition {
-    type Error = String;
+    type Error = InvalidPosition;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, InvalidPosition> {
         text.parse()
     }
 }
@@ -103,24 +118,24 @@ impl From<GaleraPosition> for String {
 }
 
 /// Parses a UUID in the only form that Galera writes: 36 characters, with hyphens.
-pub(super) fn parse_uuid(text: &str) -> Result<Uuid, String> {
+pub(super) fn parse_uuid(text: &str) -> Result<Uuid, InvalidPosition> {
     let uuid = if text.len() == 36 {
         Uuid::try_parse(text).ok()
     } else {
         None
     };
-    uuid.ok_or_else(|| format!("`{text}` is no UUID"))
+    uuid.ok_or_else(|| InvalidPosition::Uuid(text.to_owned()))
 }
 
 /// Parses a seqno; -1 becomes `None`. Galera counts in `i64`, and prints -1 as 2^64-1 where it
 /// passes through an unsigned variable.
-pub(super) fn parse_seqno(text: &str) -> Result<Option<u64>, String> {
+pub(super) fn parse_seqno(text: &str) -> Result<Option<u64>, InvalidPosition> {
     match text {
         "-1" | "18446744073709551615" => Ok(None),
         _ => text
             .parse()
             .map(Some)
-            .map_err(|_| format!("`{text}` is no seqno")),
+            .map_err(|_| InvalidPosition::Seqno(text.to_owned())),
     }
 }
 

@@ -14,9 +14,9 @@ pub struct Quantity {
 }
 
 impl TryFrom<String> for Quantity {
-    type Error = String;
+    type Error = InvalidQuantity;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, InvalidQuantity> {
         text.parse()
     }
 }
@@ -48,16 +48,22 @@ const BYTES_PER_UNIT: [(&str, u128); 13] = [
 /// The largest value that Kubernetes stores.
 const MAX_BYTES: u128 = i64::MAX as u128;
 
-impl FromStr for Quantity {
-    type Err = String;
+/// Why a text is not the size of a volume.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidQuantity {
+    #[error("`{0}` is no size: write it as 10Gi, 500Mi or 1.5T")]
+    Malformed(String),
+    #[error("`{0}` is no size of a volume: it is 0 or more than Kubernetes counts")]
+    OutOfRange(String),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = parse_bytes(text)
-            .ok_or_else(|| format!("`{text}` is no size: write it as 10Gi, 500Mi or 1.5T"))?;
+impl FromStr for Quantity {
+    type Err = InvalidQuantity;
+
+    fn from_str(text: &str) -> Result<Self, InvalidQuantity> {
+        let bytes = parse_bytes(text).ok_or_else(|| InvalidQuantity::Malformed(text.to_owned()))?;
         if bytes == 0 || bytes > MAX_BYTES {
-            return Err(format!(
-                "`{text}` is no size of a volume: it is 0 or more than Kubernetes counts"
-            ));
+            return Err(InvalidQuantity::OutOfRange(text.to_owned()));
         }
 
         Ok(Self {

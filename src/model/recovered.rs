@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::fact::{Fact, Why};
-use super::position::GaleraPosition;
+use super::position::{GaleraPosition, InvalidPosition};
 
 /// The result of position recovery for one data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,37 +82,53 @@ fn parse_reversing_history(log: &str) -> Option<LastStart> {
 pub fn parse_helper_output(log: &str) -> RecoveredPosition {
     RecoveredPosition {
         recovered_by: RecoveredBy::Helper,
-        position: Fact::from(parse_recovery_log(log).map_err(Why::Failed)),
+        position: Fact::from(
+            parse_recovery_log(log).map_err(|error| Why::Failed(error.to_string())),
+        ),
     }
 }
 
-fn parse_recovery_log(log: &str) -> Result<GaleraPosition, String> {
+/// Why a recovery helper pod found no position.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum PositionRecoveryError {
+    /// Holds the reason that the script printed.
+    #[error("recovery was refused: {0}")]
+    Refused(String),
+    #[error("the server's own options switch Galera off (wsrep_on), so it looked for no position")]
+    GaleraDisabled,
+    #[error("another server uses the data directory")]
+    DatadirLocked,
+    /// Holds the last error that the server logged.
+    #[error("recovery failed: {0}")]
+    ServerFailed(String),
+    #[error(transparent)]
+    NoPosition(InvalidPosition),
+}
+
+fn parse_recovery_log(log: &str) -> Result<GaleraPosition, PositionRecoveryError> {
     if let Some((_, why)) = log
         .lines()
         .rev()
         .find_map(|line| line.split_once("kubectl-mariadb: refused: "))
     {
-        return Err(format!("recovery was refused: {why}"));
+        return Err(PositionRecoveryError::Refused(why.to_owned()));
     }
 
     let is_lock_error =
         |line: &str| line.contains("lock") && (line.contains("ibdata1") || line.contains("aria"));
     match GaleraPosition::from_recover_log(log) {
         Ok(Some(position)) => Ok(position),
-        Ok(None) => Err(
-            "the server's own options switch Galera off (wsrep_on), so it looked for no position"
-                .to_owned(),
-        ),
-        Err(_) if log.lines().any(is_lock_error) => {
-            Err("another server uses the data directory".to_owned())
-        }
-        Err(why) => {
+        Ok(None) => Err(PositionRecoveryError::GaleraDisabled),
+        Err(_) if log.lines().any(is_lock_error) => Err(PositionRecoveryError::DatadirLocked),
+        Err(invalid) => {
             // The server's last error line is always "Aborting", which says nothing.
             let mut errors = log.lines().rev().filter_map(|line| {
                 Some(line.split_once("[ERROR] ")?.1.trim().trim_end_matches('.'))
             });
-            let error = errors.find(|error| *error != "Aborting");
-            Err(error.map_or(why, |error| format!("recovery failed: {error}")))
+            Err(match errors.find(|error| *error != "Aborting") {
+                Some(error) => PositionRecoveryError::ServerFailed(error.to_owned()),
+                None => PositionRecoveryError::NoPosition(invalid),
+            })
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::gtid::GtidList;
+use super::gtid::{GtidList, InvalidGtid};
 
 /// The state of the replication IO thread (`Slave_IO_Running`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,10 +101,7 @@ impl ReplicationChannel {
 
     /// Parses one row, given as column names and values (`None` for NULL). Columns that exist only
     /// in some versions, or only in `SHOW ALL REPLICAS STATUS`, are optional.
-    ///
-    /// # Errors
-    /// A sentence that names the missing or unreadable column.
-    pub fn from_row(row: &BTreeMap<String, Option<String>>) -> Result<Self, String> {
+    pub fn from_row(row: &BTreeMap<String, Option<String>>) -> Result<Self, InvalidReplicaStatus> {
         let columns = ReplicaStatusRow(row);
 
         Ok(Self {
@@ -122,18 +119,14 @@ impl ReplicationChannel {
                 "Connecting" => IoThreadState::Connecting,
                 "Preparing" => IoThreadState::Preparing,
                 other => {
-                    return Err(format!(
-                        "Slave_IO_Running is `{other}`, which is no state of that thread"
-                    ));
+                    return Err(InvalidReplicaStatus::IoThreadState(other.to_owned()));
                 }
             },
             is_sql_thread_running: match columns.text("Slave_SQL_Running")? {
                 "Yes" => true,
                 "No" => false,
                 other => {
-                    return Err(format!(
-                        "Slave_SQL_Running is `{other}`, neither Yes nor No"
-                    ));
+                    return Err(InvalidReplicaStatus::SqlThreadState(other.to_owned()));
                 }
             },
             io_error: columns.error("Last_IO_Errno", "Last_IO_Error")?,
@@ -146,7 +139,7 @@ impl ReplicationChannel {
             gtid_io_pos: columns
                 .text("Gtid_IO_Pos")?
                 .parse()
-                .map_err(|problem| format!("Gtid_IO_Pos: {problem}"))?,
+                .map_err(InvalidReplicaStatus::GtidPosition)?,
             is_relay_log_applied: [
                 ("Master_Log_File", "Relay_Master_Log_File"),
                 ("Read_Master_Log_Pos", "Exec_Master_Log_Pos"),
@@ -172,26 +165,47 @@ impl ReplicationChannel {
     }
 }
 
+/// Why a row of `SHOW ALL REPLICAS STATUS` cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidReplicaStatus {
+    #[error("the replica status has no column {0}")]
+    MissingColumn(String),
+    #[error("{column} is `{text}`, not a number")]
+    NotANumber { column: String, text: String },
+    #[error("Slave_IO_Running is `{0}`, which is no state of that thread")]
+    IoThreadState(String),
+    #[error("Slave_SQL_Running is `{0}`, neither Yes nor No")]
+    SqlThreadState(String),
+    #[error("Gtid_IO_Pos: {0}")]
+    GtidPosition(InvalidGtid),
+}
+
 struct ReplicaStatusRow<'a>(&'a BTreeMap<String, Option<String>>);
 
 impl ReplicaStatusRow<'_> {
-    fn value(&self, column: &str) -> Result<Option<&str>, String> {
-        let missing = || format!("the replica status has no column {column}");
+    fn value(&self, column: &str) -> Result<Option<&str>, InvalidReplicaStatus> {
+        let missing = || InvalidReplicaStatus::MissingColumn(column.to_owned());
         self.0.get(column).map(Option::as_deref).ok_or_else(missing)
     }
 
     /// The text of a column, with NULL read as the empty string.
-    fn text(&self, column: &str) -> Result<&str, String> {
+    fn text(&self, column: &str) -> Result<&str, InvalidReplicaStatus> {
         self.value(column).map(Option::unwrap_or_default)
     }
 
-    fn number<T: std::str::FromStr>(&self, column: &str) -> Result<T, String> {
+    fn number<T: std::str::FromStr>(&self, column: &str) -> Result<T, InvalidReplicaStatus> {
         let text = self.text(column)?;
-        text.parse()
-            .map_err(|_| format!("{column} is `{text}`, not a number"))
+        text.parse().map_err(|_| InvalidReplicaStatus::NotANumber {
+            column: column.to_owned(),
+            text: text.to_owned(),
+        })
     }
 
-    fn error(&self, code_column: &str, text_column: &str) -> Result<Option<ServerError>, String> {
+    fn error(
+        &self,
+        code_column: &str,
+        text_column: &str,
+    ) -> Result<Option<ServerError>, InvalidReplicaStatus> {
         let error = ServerError {
             code: self.number(code_column)?,
             text: self.text(text_column)?.to_owned(),

@@ -8,6 +8,7 @@ use core::net::{IpAddr, Ipv4Addr};
 use std::collections::BTreeSet;
 
 use super::kubernetes::{POD_NAME_LABEL, Service};
+use super::member_lookup::responding_server;
 use super::names::Ordinal;
 use super::replica::{IoThreadState, ReplicationChannel};
 use super::server::Server;
@@ -139,10 +140,6 @@ pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
             .filter(|other| !listed_members.contains(other))
             .count(),
     )
-}
-
-fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
-    snapshot.members.get(&ordinal)?.server.known().ok()
 }
 
 /// Every responding server except `replica`, because no server replicates from itself.

@@ -16,10 +16,15 @@ impl fmt::Display for SecretKey {
     }
 }
 
-impl FromStr for SecretKey {
-    type Err = String;
+/// A text is not of the form `secret/NAME:KEY`. The text is left out, because it may be a password.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("give the Secret and the key in it that holds the password, as secret/NAME:KEY")]
+pub struct InvalidSecretKey;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for SecretKey {
+    type Err = InvalidSecretKey;
+
+    fn from_str(text: &str) -> Result<Self, InvalidSecretKey> {
         let name_and_key = text
             .strip_prefix("secret/")
             .or_else(|| text.strip_prefix("secrets/"))
@@ -32,10 +37,7 @@ impl FromStr for SecretKey {
                     key: key.to_owned(),
                 })
             }
-            _ => Err(
-                "give the Secret and the key in it that holds the password, as secret/NAME:KEY"
-                    .to_owned(),
-            ),
+            _ => Err(InvalidSecretKey),
         }
     }
 }

@@ -279,6 +279,20 @@ pub struct GaleraState {
     pub provider: Option<String>,
 }
 
+impl GaleraState {
+    /// The length of the receive queue at which this member pauses the writers: `gcs.fc_limit`, or
+    /// its default if the server does not report it.
+    #[must_use]
+    pub fn flow_control_limit(&self) -> u64 {
+        const DEFAULT_LIMIT: u64 = 16;
+
+        self.options
+            .get("gcs.fc_limit")
+            .and_then(|limit| limit.parse().ok())
+            .unwrap_or(DEFAULT_LIMIT)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectionCounts {

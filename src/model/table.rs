@@ -1,6 +1,7 @@
 //! Tables whose rows are compared, and the queries for that. All values in them are hexadecimal or
 //! quoted by the server itself.
 
+use super::dump::quote_name;
 use std::fmt::Write as _;
 
 /// A table, with the columns of its primary key.
@@ -77,14 +78,10 @@ pub struct KeyRange {
     pub up_to: Option<Vec<String>>,
 }
 
-fn quote_identifier(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 impl KeyColumn {
     /// An SQL expression that yields the column's value as an SQL literal.
     fn literal_expression(&self) -> String {
-        let name = quote_identifier(&self.name);
+        let name = quote_name(&self.name);
         match &self.form {
             LiteralForm::Number => format!("CAST({name} AS CHAR)"),
             LiteralForm::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
@@ -96,17 +93,13 @@ impl KeyColumn {
 
 impl ComparableTable {
     fn qualified_name(&self) -> String {
-        format!(
-            "{}.{}",
-            quote_identifier(&self.database),
-            quote_identifier(&self.name)
-        )
+        format!("{}.{}", quote_name(&self.database), quote_name(&self.name))
     }
 
     fn key_column_list(&self) -> String {
         self.primary_key
             .iter()
-            .map(|column| quote_identifier(&column.name))
+            .map(|column| quote_name(&column.name))
             .collect::<Vec<_>>()
             .join(", ")
     }
@@ -115,7 +108,7 @@ impl ComparableTable {
     /// boundaries between values.
     fn row_checksum_expression(&self) -> String {
         let value = |column: &TableColumn| {
-            let value = format!("CAST({} AS BINARY)", quote_identifier(&column.name));
+            let value = format!("CAST({} AS BINARY)", quote_name(&column.name));
             if column.is_large {
                 format!("QUOTE(MD5({value}))")
             } else {
@@ -135,7 +128,7 @@ impl ComparableTable {
         let mut equality = String::new();
         let mut alternatives = Vec::new();
         for (column, value) in self.primary_key.iter().zip(values) {
-            let name = quote_identifier(&column.name);
+            let name = quote_name(&column.name);
             alternatives.push(format!("({equality}{name} {operator} {value})"));
             let _ = write!(equality, "{name} = {value} AND ");
         }
@@ -163,7 +156,7 @@ impl ComparableTable {
 
     fn key_equals_condition(&self, values: &[String]) -> String {
         let equality = |(column, value): (&KeyColumn, &String)| {
-            format!("{} = {value}", quote_identifier(&column.name))
+            format!("{} = {value}", quote_name(&column.name))
         };
         format!(
             "({})",

@@ -33,10 +33,24 @@ impl fmt::Display for TargetName {
     }
 }
 
-impl FromStr for TargetName {
-    type Err = String;
+/// Why an argument does not name a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidTargetName {
+    #[error("a pod is not a cluster: give the StatefulSet, as NAME or sts/NAME")]
+    Pod,
+    #[error("'{0}' is not a kind of cluster: give NAME, sts/NAME or mariadb/NAME")]
+    UnknownKind(String),
+    #[error(
+        "names have at most 253 lowercase letters, digits, '-' and '.', and begin and end with a \
+         letter or digit"
+    )]
+    MalformedName,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for TargetName {
+    type Err = InvalidTargetName;
+
+    fn from_str(text: &str) -> Result<Self, InvalidTargetName> {
         let (kind, name) = text
             .split_once('/')
             .map_or((None, text), |(kind, name)| (Some(kind), name));
@@ -48,23 +62,14 @@ impl FromStr for TargetName {
             Some(
                 "mariadb" | "mariadbs" | "mariadb.k8s.mariadb.com" | "mariadbs.k8s.mariadb.com",
             ) => Self::MariaDb,
-            Some("pod" | "pods" | "po") => {
-                return Err(
-                    "a pod is not a cluster: give the StatefulSet, as NAME or sts/NAME".to_owned(),
-                );
-            }
-            Some(kind) => {
-                return Err(format!(
-                    "'{kind}' is not a kind of cluster: give NAME, sts/NAME or mariadb/NAME"
-                ));
-            }
+            Some("pod" | "pods" | "po") => return Err(InvalidTargetName::Pod),
+            Some(kind) => return Err(InvalidTargetName::UnknownKind(kind.to_owned())),
         };
 
         if is_object_name(name) {
             Ok(variant(name.to_owned()))
         } else {
-            Err("names have at most 253 lowercase letters, digits, '-' and '.', and begin and end with a letter or digit"
-                .to_owned())
+            Err(InvalidTargetName::MalformedName)
         }
     }
 }

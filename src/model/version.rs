@@ -90,10 +90,17 @@ impl fmt::Display for Version {
     }
 }
 
-impl FromStr for Version {
-    type Err = String;
+/// A text that does not begin with `MAJOR.MINOR.PATCH`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{text}` is no server version")]
+pub struct InvalidVersion {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Version {
+    type Err = InvalidVersion;
+
+    fn from_str(text: &str) -> Result<Self, InvalidVersion> {
         let text = text.trim();
         // Until 11.0, the handshake prefixed the version with 5.5.5-, for replicas that considered
         // 10 older than 5.
@@ -115,15 +122,17 @@ impl FromStr for Version {
                 patch,
                 text: text.to_owned(),
             }),
-            _ => Err(format!("`{text}` is no server version")),
+            _ => Err(InvalidVersion {
+                text: text.to_owned(),
+            }),
         }
     }
 }
 
 impl TryFrom<String> for Version {
-    type Error = String;
+    type Error = InvalidVersion;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, InvalidVersion> {
         text.parse()
     }
 }

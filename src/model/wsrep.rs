@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::position::{parse_seqno, parse_uuid};
+use super::position::{InvalidPosition, parse_seqno, parse_uuid};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -125,10 +125,9 @@ impl WsrepStatus {
     /// Parses the result of `SHOW GLOBAL STATUS LIKE 'wsrep%'`, given as lower-case names and
     /// values. Only the variables that Galera 26.4 omits on a server without a group may be
     /// missing.
-    ///
-    /// # Errors
-    /// A sentence that names the missing or unreadable variable.
-    pub fn from_variables(variables: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub fn from_variables(
+        variables: &BTreeMap<String, String>,
+    ) -> Result<Self, InvalidWsrepStatus> {
         let reader = StatusVariables(variables);
 
         Ok(Self {
@@ -206,23 +205,44 @@ fn parse_incoming_addresses(text: &str) -> Vec<String> {
     }
 }
 
+/// Why the `wsrep%` status variables of a server cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidWsrepStatus {
+    #[error("the server's status has no {0}")]
+    MissingVariable(String),
+    #[error("{name} is `{text}`, not a number")]
+    NotANumber { name: String, text: String },
+    #[error("{name} is `{text}`, neither on nor off")]
+    NotABoolean { name: String, text: String },
+    #[error("{name}: {problem}")]
+    Position {
+        name: String,
+        problem: InvalidPosition,
+    },
+}
+
 struct StatusVariables<'a>(&'a BTreeMap<String, String>);
 
 impl StatusVariables<'_> {
-    fn text(&self, name: &str) -> Result<&str, String> {
+    fn text(&self, name: &str) -> Result<&str, InvalidWsrepStatus> {
         self.0
             .get(name)
             .map(String::as_str)
-            .ok_or_else(|| format!("the server's status has no {name}"))
+            .ok_or_else(|| InvalidWsrepStatus::MissingVariable(name.to_owned()))
     }
 
-    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, String> {
+    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, InvalidWsrepStatus> {
         let text = self.text(name)?;
-        text.parse()
-            .map_err(|_| format!("{name} is `{text}`, not a number"))
+        text.parse().map_err(|_| InvalidWsrepStatus::NotANumber {
+            name: name.to_owned(),
+            text: text.to_owned(),
+        })
     }
 
-    fn optional_number<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>, String> {
+    fn optional_number<T: std::str::FromStr>(
+        &self,
+        name: &str,
+    ) -> Result<Option<T>, InvalidWsrepStatus> {
         if self.0.contains_key(name) {
             self.number(name).map(Some)
         } else {
@@ -230,22 +250,31 @@ impl StatusVariables<'_> {
         }
     }
 
-    fn boolean(&self, name: &str) -> Result<bool, String> {
+    fn boolean(&self, name: &str) -> Result<bool, InvalidWsrepStatus> {
         match self.text(name)? {
             "ON" | "true" | "1" => Ok(true),
             "OFF" | "false" | "0" => Ok(false),
-            other => Err(format!("{name} is `{other}`, neither on nor off")),
+            other => Err(InvalidWsrepStatus::NotABoolean {
+                name: name.to_owned(),
+                text: other.to_owned(),
+            }),
         }
     }
 
-    fn seqno(&self, name: &str) -> Result<Option<u64>, String> {
-        parse_seqno(self.text(name)?).map_err(|problem| format!("{name}: {problem}"))
+    fn seqno(&self, name: &str) -> Result<Option<u64>, InvalidWsrepStatus> {
+        parse_seqno(self.text(name)?).map_err(|problem| InvalidWsrepStatus::Position {
+            name: name.to_owned(),
+            problem,
+        })
     }
 
-    fn uuid(&self, name: &str) -> Result<Uuid, String> {
+    fn uuid(&self, name: &str) -> Result<Uuid, InvalidWsrepStatus> {
         match self.text(name)? {
             "" => Ok(Uuid::nil()),
-            text => parse_uuid(text).map_err(|problem| format!("{name}: {problem}")),
+            text => parse_uuid(text).map_err(|problem| InvalidWsrepStatus::Position {
+                name: name.to_owned(),
+                problem,
+            }),
         }
     }
 }

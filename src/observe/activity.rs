@@ -102,12 +102,12 @@ async fn query_activity(api: &Api, pod: &PodRef) -> Result<Activity, ChangeFailu
         .contains(&"ON".to_owned());
     let mut backup_check_error = None;
     if !is_galera {
-        match is_blocked_by_lock(&mut connection, "BACKUP STAGE START").await? {
-            Ok(true) => {
+        match probe_lock(&mut connection, "BACKUP STAGE START").await? {
+            LockProbe::Blocked => {
                 running_backups.push("mariadb-backup or a snapshot (BACKUP STAGE)".to_owned());
             }
-            Ok(false) => {}
-            Err(error) => backup_check_error = Some(error),
+            LockProbe::Free => {}
+            LockProbe::Rejected(error) => backup_check_error = Some(error),
         }
     }
 
@@ -138,8 +138,8 @@ async fn find_locked_table(
         let name = [database, table]
             .map(|part| format!("`{}`", part.replace('`', "``")))
             .join(".");
-        if is_blocked_by_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await?
-            == Ok(true)
+        if probe_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await?
+            == LockProbe::Blocked
         {
             return Ok(Some(name));
         }
@@ -147,21 +147,30 @@ async fn find_locked_table(
     Ok(None)
 }
 
-/// Runs a statement, and returns whether it timed out waiting for a lock. The inner error is any
-/// other error of the server, such as a missing privilege.
-async fn is_blocked_by_lock(
+/// The result of a statement that tests whether another client holds a lock.
+#[derive(Debug, PartialEq, Eq)]
+enum LockProbe {
+    Free,
+    /// The statement timed out waiting for the lock.
+    Blocked,
+    /// The server returned this other error, such as a missing privilege.
+    Rejected(String),
+}
+
+/// Runs a statement to find out whether a lock blocks it.
+async fn probe_lock(
     connection: &mut SqlConnection,
     statement: &str,
-) -> Result<Result<bool, String>, ChangeFailure> {
+) -> Result<LockProbe, ChangeFailure> {
     match connection.execute(statement).await {
-        Ok(_) => Ok(Ok(false)),
+        Ok(_) => Ok(LockProbe::Free),
         Err(ChangeFailure::Rejected(error))
             if error.starts_with(LOCK_WAIT_TIMEOUT_PREFIX)
                 || error.starts_with(BACKUP_STAGE_FAILED_PREFIX) =>
         {
-            Ok(Ok(true))
+            Ok(LockProbe::Blocked)
         }
-        Err(ChangeFailure::Rejected(error)) => Ok(Err(error)),
+        Err(ChangeFailure::Rejected(error)) => Ok(LockProbe::Rejected(error)),
         Err(failure) => Err(failure),
     }
 }

@@ -47,6 +47,23 @@ type QueryRows = Vec<Vec<Option<String>>>;
 /// The names of a database and a table.
 type DatabaseAndTable = (String, String);
 
+/// Why the rows of servers could not be compared.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ComparisonError {
+    #[error("{0}")]
+    QueryFailed(Why),
+    #[error("{pod} has no GTID position, so it is not known when a replica has caught up")]
+    NoGtidPosition { pod: String },
+    #[error("{pod} has not applied {position} within {CATCH_UP_SECONDS} s")]
+    Lagging { pod: String, position: String },
+    #[error("the list of tables is not readable")]
+    UnreadableTableList,
+    #[error("the number of rows is not readable")]
+    UnreadableRowCount,
+    #[error("its rows changed during each of {MAX_ATTEMPTS} attempts")]
+    RowsKeepChanging,
+}
+
 /// A connection to a server whose rows are compared.
 pub struct ComparisonReader {
     pub pod: String,
@@ -54,7 +71,7 @@ pub struct ComparisonReader {
     is_galera: bool,
     /// Set once the server has failed to catch up. It is then skipped, because every table would
     /// wait for it again.
-    lag_error: Option<String>,
+    lag_error: Option<ComparisonError>,
 }
 
 impl ComparisonReader {
@@ -79,19 +96,19 @@ impl ComparisonReader {
         })
     }
 
-    async fn query_rows(&mut self, query: &str) -> Result<QueryRows, String> {
+    async fn query_rows(&mut self, query: &str) -> Result<QueryRows, ComparisonError> {
         let result = timeout(QUERY_TIMEOUT, self.connection.execute(query)).await;
         let result = result.unwrap_or_else(|_| {
             Err(ChangeFailure::OutcomeUnknown(
                 Why::TimedOut(QUERY_TIMEOUT).to_string(),
             ))
         });
-        result.map_err(|denied| Why::from(denied).to_string())
+        result.map_err(|failure| ComparisonError::QueryFailed(failure.into()))
     }
 
     /// The GTID position that a replica must reach to have everything that this server has. `None`
     /// for Galera, where each query waits by itself.
-    async fn read_position(&mut self) -> Result<Option<String>, String> {
+    async fn read_position(&mut self) -> Result<Option<String>, ComparisonError> {
         if self.is_galera {
             return Ok(None);
         }
@@ -102,12 +119,11 @@ impl ComparisonReader {
             .next()
             .and_then(|row| row.into_iter().next()?)
             .filter(|position| !position.is_empty());
-        position.map(Some).ok_or_else(|| {
-            format!(
-                "{} has no GTID position, so it is not known when a replica has caught up",
-                self.pod
-            )
-        })
+        position
+            .map(Some)
+            .ok_or_else(|| ComparisonError::NoGtidPosition {
+                pod: self.pod.clone(),
+            })
     }
 
     /// Waits until the server has applied `position`, and then runs the query.
@@ -115,9 +131,9 @@ impl ComparisonReader {
         &mut self,
         position: Option<&str>,
         query: &str,
-    ) -> Result<QueryRows, String> {
-        if let Some(why) = &self.lag_error {
-            return Err(why.clone());
+    ) -> Result<QueryRows, ComparisonError> {
+        if let Some(error) = &self.lag_error {
+            return Err(error.clone());
         }
         if let Some(position) = position {
             let waited = self
@@ -126,12 +142,12 @@ impl ComparisonReader {
                 ))
                 .await?;
             if waited.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
-                let why = format!(
-                    "{} has not applied {position} within {CATCH_UP_SECONDS} s",
-                    self.pod
-                );
-                self.lag_error = Some(why.clone());
-                return Err(why);
+                let error = ComparisonError::Lagging {
+                    pod: self.pod.clone(),
+                    position: position.to_owned(),
+                };
+                self.lag_error = Some(error.clone());
+                return Err(error);
             }
         }
 
@@ -139,7 +155,7 @@ impl ComparisonReader {
     }
 
     /// Lists the tables outside the system databases, with their columns and primary keys.
-    pub async fn list_tables(&mut self) -> Result<Vec<ComparableTable>, String> {
+    pub async fn list_tables(&mut self) -> Result<Vec<ComparableTable>, ComparisonError> {
         let names = self.query_rows(TABLES_QUERY).await?;
         let column_rows = self.query_rows(COLUMNS_QUERY).await?;
         let keys = self.query_rows(PRIMARY_KEYS_QUERY).await?;
@@ -155,7 +171,7 @@ impl ComparisonReader {
                 character_set,
             ] = row_fields(row)?
             else {
-                return Err(UNREADABLE_TABLE_LIST.to_owned());
+                return Err(ComparisonError::UnreadableTableList);
             };
             let column = TableColumn {
                 name,
@@ -170,7 +186,7 @@ impl ComparisonReader {
         let mut primary_keys: BTreeMap<DatabaseAndTable, Vec<String>> = BTreeMap::new();
         for row in keys {
             let [Some(database), Some(table), Some(name)] = row_fields(row)? else {
-                return Err(UNREADABLE_TABLE_LIST.to_owned());
+                return Err(ComparisonError::UnreadableTableList);
             };
             primary_keys
                 .entry((database, table))
@@ -180,7 +196,7 @@ impl ComparisonReader {
 
         let table = |row: Vec<Option<String>>| {
             let [Some(database), Some(name)] = row_fields(row)? else {
-                return Err(UNREADABLE_TABLE_LIST.to_owned());
+                return Err(ComparisonError::UnreadableTableList);
             };
             let id = (database, name);
             let columns = columns.get(&id).cloned().unwrap_or_default();
@@ -214,10 +230,11 @@ impl ComparisonReader {
     }
 }
 
-const UNREADABLE_TABLE_LIST: &str = "the list of tables is not readable";
-
-fn row_fields<const N: usize>(row: Vec<Option<String>>) -> Result<[Option<String>; N], String> {
-    row.try_into().map_err(|_| UNREADABLE_TABLE_LIST.to_owned())
+fn row_fields<const N: usize>(
+    row: Vec<Option<String>>,
+) -> Result<[Option<String>; N], ComparisonError> {
+    row.try_into()
+        .map_err(|_| ComparisonError::UnreadableTableList)
 }
 
 /// Whether two servers return the same result for one query.
@@ -232,7 +249,7 @@ async fn compare_until_stable(
     reference: &mut ComparisonReader,
     other: &mut ComparisonReader,
     query: &str,
-) -> Result<QueryComparison, String> {
+) -> Result<QueryComparison, ComparisonError> {
     let mut previous_difference = None;
     for _ in 0..MAX_ATTEMPTS {
         let first = reference.query_rows(query).await?;
@@ -258,9 +275,7 @@ async fn compare_until_stable(
         sleep(RECHECK_DELAY).await;
     }
 
-    Err(format!(
-        "its rows changed during each of {MAX_ATTEMPTS} attempts"
-    ))
+    Err(ComparisonError::RowsKeepChanging)
 }
 
 /// Compares one table on all servers. `report_progress` receives the number of rows of each chunk.
@@ -284,7 +299,7 @@ pub async fn compare_table(
                     .iter_mut()
                     .filter(|member| **member == TableMatch::Same)
                 {
-                    *member = TableMatch::Unknown(why.clone());
+                    *member = TableMatch::Unknown(why.to_string());
                 }
                 break;
             }
@@ -329,7 +344,7 @@ async fn compare_chunk(
     table: &ComparableTable,
     after: Option<Vec<String>>,
     size: u64,
-) -> Result<(u64, Option<Vec<String>>), String> {
+) -> Result<(u64, Option<Vec<String>>), ComparisonError> {
     let to = if table.primary_key.is_empty() {
         None
     } else {
@@ -370,7 +385,7 @@ async fn compare_chunk(
             (Ok(more), TableMatch::Different(known)) => known.extend(more),
             (Ok(more), _) if more.is_empty() => {}
             (Ok(more), _) => *member = TableMatch::Different(more),
-            (Err(why), TableMatch::Same) => *member = TableMatch::Unknown(why),
+            (Err(why), TableMatch::Same) => *member = TableMatch::Unknown(why.to_string()),
             (Err(_), _) => {}
         }
     }
@@ -379,7 +394,7 @@ async fn compare_chunk(
         .first()
         .and_then(|row| row.first()?.as_deref()?.parse().ok());
     Ok((
-        count.ok_or("the number of rows is not readable")?,
+        count.ok_or(ComparisonError::UnreadableRowCount)?,
         range.up_to,
     ))
 }
@@ -391,7 +406,7 @@ async fn find_differences(
     other: &mut ComparisonReader,
     table: &ComparableTable,
     range: &KeyRange,
-) -> Result<Vec<RowDifference>, String> {
+) -> Result<Vec<RowDifference>, ComparisonError> {
     if table.primary_key.is_empty() {
         return Ok(
             match compare_until_stable(reference, other, &table.range_checksum_query(range)).await?

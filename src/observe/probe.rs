@@ -16,6 +16,7 @@ use crate::model::gtid::GtidState;
 use crate::model::gvwstate::Gvwstate;
 use crate::model::kubernetes::PodLayout;
 use crate::model::server::Server;
+use crate::model::state_file_error::StateFileError;
 
 /// The marker that begins the first line of every section of the output, and precedes every result
 /// set.
@@ -158,8 +159,10 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
             "no mariadbd process runs in the container".into(),
         ))
     } else {
-        sql_result_sets(&sections)
-            .and_then(|sets| server::parse_server(&sets, requested_at).map_err(Why::Failed))
+        sql_result_sets(&sections).and_then(|sets| {
+            server::parse_server(&sets, requested_at)
+                .map_err(|error| Why::Failed(error.to_string()))
+        })
     };
 
     PodSample {
@@ -293,7 +296,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         binlog_states: parse_binlog_states(&sections.nonempty_lines("logged")),
         has_innodb_binlog: sections.text("innodb-log").trim() == "yes",
         has_replication_source: sections.text("follows").trim() == "yes",
-        space: parse_df_output(&sections.text("space")).map_err(Why::Failed)?,
+        space: parse_df_output(&sections.text("space"))?,
         data_bytes: sections
             .text("size")
             .split_whitespace()
@@ -301,7 +304,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
             .and_then(|kib| kib.parse::<u64>().ok())
             .map(|kib| kib * 1024),
         mount_path: sections.nonempty_lines("mount").pop(),
-        process: parse_server_process(&sections.text("process")).map_err(Why::Failed)?,
+        process: parse_server_process(&sections.text("process"))?,
         has_server_exited: has_process_flag(DIED_LINE),
         is_init_server: has_process_flag("preparing"),
         is_killed_at_stop: has_process_flag("deaf"),
@@ -338,7 +341,7 @@ fn parse_state_file<T>(
     sections: &ProbeSections<'_>,
     name: &str,
     datadir: &str,
-    parse: impl Fn(&str) -> Result<T, String>,
+    parse: impl Fn(&str) -> Result<T, StateFileError>,
 ) -> Result<StateFile<T>, Why> {
     match sections.arguments(name) {
         "absent" => Ok(StateFile::from_bytes(None, parse)),
@@ -408,8 +411,13 @@ fn parse_read_only(value: &str) -> Option<bool> {
 }
 
 /// Parses the last line of `df -kP`: file system, blocks, used, available, capacity, mount point.
-fn parse_df_output(text: &str) -> Result<DiskSpace, String> {
-    let problem = || format!("the output of df cannot be parsed: {}", text.trim());
+fn parse_df_output(text: &str) -> Result<DiskSpace, Why> {
+    let problem = || {
+        Why::Failed(format!(
+            "the output of df cannot be parsed: {}",
+            text.trim()
+        ))
+    };
     // The name of the file system may contain blanks, so fields are counted from the capacity
     // (`12%`).
     let words: Vec<&str> = text.split_whitespace().collect();
@@ -438,7 +446,7 @@ fn parse_df_output(text: &str) -> Result<DiskSpace, String> {
 
 /// Parses the server process: `PID STATE`, then one line `listen HEXPORT` for each listening
 /// socket. The text is empty if no server runs.
-fn parse_server_process(text: &str) -> Result<ServerProcess, String> {
+fn parse_server_process(text: &str) -> Result<ServerProcess, Why> {
     let mut lines = text
         .lines()
         .filter(|line| !line.is_empty() && *line != DIED_LINE);
@@ -446,7 +454,11 @@ fn parse_server_process(text: &str) -> Result<ServerProcess, String> {
         return Ok(ServerProcess::NotRunning);
     };
 
-    let problem = || format!("the state of the server process is unreadable: {first}");
+    let problem = || {
+        Why::Failed(format!(
+            "the state of the server process is unreadable: {first}"
+        ))
+    };
     let (pid, state) = first.split_once(' ').ok_or_else(problem)?;
     let mut listening_ports: Vec<u16> = lines
         .filter_map(|line| line.strip_prefix("listen "))

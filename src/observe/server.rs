@@ -1,6 +1,7 @@
 //! The statements of a check, and a parser for their results.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 use crate::api::sql::NamedRow;
 use crate::model::folders::FolderContents;
-use crate::model::replica::ReplicationChannel;
+use crate::model::replica::{InvalidReplicaStatus, ReplicationChannel};
 use crate::model::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
@@ -109,17 +110,48 @@ pub fn closing_statements(mark: &str) -> String {
     )
 }
 
-/// Parses the result sets of a check. The error says in one sentence which result is missing or
-/// invalid.
+/// Why the result sets of a check cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidServerReport {
+    #[error("the server did not report its {0}")]
+    MissingResultSet(&'static str),
+    #[error("the server's {name} are no JSON: {error}")]
+    InvalidJson {
+        name: &'static str,
+        error: serde_json::Error,
+    },
+    #[error("the server did not report {0}")]
+    MissingValue(String),
+    #[error("{name} is no number: {text}")]
+    NotANumber { name: String, text: String },
+    #[error("{name} is unreadable ({error}): {text}")]
+    UnreadableValue {
+        name: String,
+        text: String,
+        error: Box<dyn Error>,
+    },
+    #[error("the server returned no result for SHOW ALL SLAVES STATUS")]
+    NoReplicaStatus,
+    #[error(transparent)]
+    ReplicaStatus(#[from] InvalidReplicaStatus),
+    #[error(transparent)]
+    WsrepStatus(#[from] wsrep::InvalidWsrepStatus),
+    #[error("a row of mysql.wsrep_cluster_members has no {0}")]
+    MissingViewColumn(&'static str),
+    #[error("{0} in mysql.wsrep_cluster_members is no UUID")]
+    InvalidViewUuid(&'static str),
+}
+
+/// Parses the result sets of a check.
 pub fn parse_server(
     sets: &BTreeMap<String, Vec<NamedRow>>,
     requested_at: Timestamp,
-) -> Result<Server, String> {
+) -> Result<Server, InvalidServerReport> {
     let variables = ServerValues::from_result_sets(sets, "variables")?;
     let status = ServerValues::from_result_sets(sets, "status")?;
     let channels = sets
         .get("replicas")
-        .ok_or("the server returned no result for SHOW ALL SLAVES STATUS")?;
+        .ok_or(InvalidServerReport::NoReplicaStatus)?;
 
     Ok(Server {
         queried_at: requested_at,
@@ -188,7 +220,7 @@ pub fn parse_server(
     })
 }
 
-fn parse_access(variables: &ServerValues) -> Result<ClientAccessSettings, String> {
+fn parse_access(variables: &ServerValues) -> Result<ClientAccessSettings, InvalidServerReport> {
     let is_on = |name: &str| variables.optional(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
         skip_networking: is_on("skip_networking"),
@@ -271,7 +303,7 @@ fn parse_galera(
     variables: &ServerValues,
     status: &ServerValues,
     sets: &BTreeMap<String, Vec<NamedRow>>,
-) -> Result<Option<GaleraState>, String> {
+) -> Result<Option<GaleraState>, InvalidServerReport> {
     // Builds without Galera have no wsrep variables.
     let provider = variables.optional("wsrep_provider").unwrap_or("none");
     if provider.is_empty() || provider == "none" || !variables.is_enabled("wsrep_on")? {
@@ -292,16 +324,16 @@ fn parse_galera(
     }))
 }
 
-fn parse_view_member(row: &NamedRow) -> Result<wsrep::ViewMember, String> {
-    let field = |name: &str| {
+fn parse_view_member(row: &NamedRow) -> Result<wsrep::ViewMember, InvalidServerReport> {
+    let field = |name: &'static str| {
         row.get(name)
             .and_then(Option::as_deref)
-            .ok_or_else(|| format!("a row of mysql.wsrep_cluster_members has no {name}"))
+            .ok_or(InvalidServerReport::MissingViewColumn(name))
     };
-    let uuid = |name: &str| {
+    let uuid = |name: &'static str| {
         field(name)?
             .parse()
-            .map_err(|_| format!("{name} in mysql.wsrep_cluster_members is no UUID"))
+            .map_err(|_| InvalidServerReport::InvalidViewUuid(name))
     };
     Ok(wsrep::ViewMember {
         uuid: uuid("node_uuid")?,
@@ -317,14 +349,14 @@ struct ServerValues(BTreeMap<String, String>);
 impl ServerValues {
     fn from_result_sets(
         sets: &BTreeMap<String, Vec<NamedRow>>,
-        name: &str,
-    ) -> Result<Self, String> {
+        name: &'static str,
+    ) -> Result<Self, InvalidServerReport> {
         let json = sets
             .get(name)
             .and_then(|rows| rows.first()?.get("json")?.as_deref())
-            .ok_or_else(|| format!("the server did not report its {name}"))?;
+            .ok_or(InvalidServerReport::MissingResultSet(name))?;
         let values: BTreeMap<String, Value> = serde_json::from_str(json)
-            .map_err(|error| format!("the server's {name} are no JSON: {error}"))?;
+            .map_err(|error| InvalidServerReport::InvalidJson { name, error })?;
 
         let text = |(name, value)| match value {
             Value::String(text) => (name, text),
@@ -337,24 +369,33 @@ impl ServerValues {
         self.0.get(name).map(String::as_str)
     }
 
-    fn required(&self, name: &str) -> Result<&str, String> {
+    fn required(&self, name: &str) -> Result<&str, InvalidServerReport> {
         self.optional(name)
-            .ok_or_else(|| format!("the server did not report {name}"))
+            .ok_or_else(|| InvalidServerReport::MissingValue(name.to_owned()))
     }
 
-    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, String> {
+    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, InvalidServerReport> {
+        let text = self.required(name)?;
+        text.parse().map_err(|_| InvalidServerReport::NotANumber {
+            name: name.to_owned(),
+            text: text.to_owned(),
+        })
+    }
+
+    fn parse<T: std::str::FromStr<Err: Error + 'static>>(
+        &self,
+        name: &str,
+    ) -> Result<T, InvalidServerReport> {
         let text = self.required(name)?;
         text.parse()
-            .map_err(|_| format!("{name} is no number: {text}"))
+            .map_err(|error| InvalidServerReport::UnreadableValue {
+                name: name.to_owned(),
+                text: text.to_owned(),
+                error: Box::new(error),
+            })
     }
 
-    fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(&self, name: &str) -> Result<T, String> {
-        let text = self.required(name)?;
-        text.parse()
-            .map_err(|error| format!("{name} is unreadable ({error}): {text}"))
-    }
-
-    fn is_enabled(&self, name: &str) -> Result<bool, String> {
+    fn is_enabled(&self, name: &str) -> Result<bool, InvalidServerReport> {
         self.required(name).map(is_on)
     }
 }

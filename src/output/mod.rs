@@ -191,7 +191,7 @@ impl Printer {
         write_footer: impl FnOnce(&mut StyledText),
     ) -> io::Result<()> {
         self.terminal = self.terminal.measured();
-        let mut footer = StyledText::new(true, self.terminal.width, false);
+        let mut footer = StyledText::new(self.terminal.width);
         write_footer(&mut footer);
 
         let text = self.render_for_users(result) + &footer.paint(self.has_stdout_colour);
@@ -286,9 +286,11 @@ impl Printer {
         sql::SqlResultWriter::new(
             self.options.format,
             pod,
-            self.terminal.width,
-            !self.options.no_headers,
-            self.has_stdout_colour,
+            sql::table::ResultTableOptions {
+                max_width: self.terminal.width.map(usize::from),
+                has_headers: !self.options.no_headers,
+                use_colour: self.has_stdout_colour,
+            },
         )
     }
 
@@ -340,8 +342,8 @@ impl Printer {
 
     /// Prints styled text on stderr in every format, such as the plan to read before a change.
     pub fn print_to_stderr(&mut self, write: impl FnOnce(&mut StyledText)) {
-        let mut out = StyledText::new(true, self.terminal.width, false)
-            .with_flags(self.connection_flags.clone());
+        let mut out =
+            StyledText::new(self.terminal.width).with_flags(self.connection_flags.clone());
         write(&mut out);
         let text = out.paint(self.has_stderr_colour);
 
@@ -370,7 +372,9 @@ impl Printer {
         }
 
         let wide = self.options.format == OutputFormat::Wide;
-        let mut out = StyledText::new(!self.options.no_headers, self.terminal.width, wide)
+        let mut out = StyledText::new(self.terminal.width)
+            .with_headers(!self.options.no_headers)
+            .with_wide_tables(wide)
             .with_flags(self.connection_flags.clone());
         result.render(wide, &mut out);
         out.paint(self.has_stdout_colour)

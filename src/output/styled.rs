@@ -59,17 +59,35 @@ const DEFAULT_WIDTH: usize = 80;
 const MAX_PROSE_WIDTH: usize = 100;
 
 impl StyledText {
-    /// Creates empty text for a terminal of `width` columns. Without a width, or with `wide`,
-    /// tables are unlimited, because a program that reads them requires every column.
+    /// Creates empty text for a terminal of `width` columns. Without a width, tables are unlimited,
+    /// because a program that reads them requires every column.
     #[must_use]
-    pub fn new(has_headers: bool, width: Option<u16>, wide: bool) -> Self {
+    pub fn new(width: Option<u16>) -> Self {
         let width = width.map(usize::from);
         Self {
             spans: Vec::new(),
-            has_headers,
+            has_headers: true,
             prose_width: width.unwrap_or(DEFAULT_WIDTH).min(MAX_PROSE_WIDTH),
-            table_width: width.filter(|_| !wide),
+            table_width: width,
             flags: InheritedFlags::default(),
+        }
+    }
+
+    /// Sets whether tables have a header line, which is the default.
+    #[must_use]
+    pub fn with_headers(self, has_headers: bool) -> Self {
+        Self {
+            has_headers,
+            ..self
+        }
+    }
+
+    /// Sets whether tables may be wider than the terminal, as with `-o wide`.
+    #[must_use]
+    pub fn with_wide_tables(self, is_wide: bool) -> Self {
+        Self {
+            table_width: self.table_width.filter(|_| !is_wide),
+            ..self
         }
     }
 

@@ -315,7 +315,7 @@ impl PhysicalRestoreStep<'_> {
             name: self.snapshot.target.name.clone(),
             pod: self.snapshot.pod_name(ordinal),
             server_version: parse_server_version(&output)
-                .map_err(Why::Failed)?
+                .map_err(|error| Why::Failed(error.to_string()))?
                 .to_string(),
         };
 
@@ -512,7 +512,7 @@ impl PhysicalRestoreStep<'_> {
                 &self.volumes.datadir,
                 &claim,
             )
-            .map_err(ChangeFailure::Rejected)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))
     }
 
     fn staging_helper(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
@@ -520,7 +520,7 @@ impl PhysicalRestoreStep<'_> {
         self.executor
             .helper_template(&self.snapshot.objects.stateful_set)
             .temporary_server_helper(STAGING_JOB_SUFFIX, &volume, backup_pvc, None)
-            .map_err(ChangeFailure::Rejected)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))
     }
 
     fn build_script(&self, extra_settings: &[(&str, &str)], function: &str) -> String {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::decide::helper::server_option::check_option_reached_server;
+use crate::decide::helper::server_option::trial_result_from_log;
 use crate::decide::helper::{HELPER_CONTAINER, Helper, TrialResult};
 use crate::model::fact::{Fact, Why};
 
@@ -62,10 +62,8 @@ impl HelperRunner<'_> {
                         Fact::Unknown(why @ Why::Forbidden(_)) => return Err(why),
                         Fact::Unknown(_) => String::new(),
                     };
-                    if let Some(reached) = check_option_reached_server(&log) {
-                        return Ok(reached.map_or_else(TrialResult::OptionNotRead, |()| {
-                            TrialResult::OptionRead
-                        }));
+                    if let Some(result) = trial_result_from_log(&log) {
+                        return Ok(result);
                     }
 
                     let since: &mut Instant = running_since.get_or_insert_with(Instant::now);

@@ -96,11 +96,9 @@ impl<'a> ClusterHandle<'a> {
         claim: &str,
         is_writable: bool,
     ) -> Result<Helper, String> {
-        self.helper_template().backup_storage_helper(
-            &helper_name_suffix(self.process),
-            claim,
-            is_writable,
-        )
+        self.helper_template()
+            .backup_storage_helper(&helper_name_suffix(self.process), claim, is_writable)
+            .map_err(|error| error.to_string())
     }
 
     /// Builds a helper in which a temporary server runs on a backup.
@@ -129,16 +127,18 @@ impl<'a> ClusterHandle<'a> {
             }
         };
 
-        self.helper_template().temporary_server_helper(
-            &helper_name_suffix(self.process),
-            &volume,
-            if let BackupLocation::Pvc(on_pvc) = place {
-                Some(&on_pvc.claim)
-            } else {
-                None
-            },
-            image,
-        )
+        self.helper_template()
+            .temporary_server_helper(
+                &helper_name_suffix(self.process),
+                &volume,
+                if let BackupLocation::Pvc(on_pvc) = place {
+                    Some(&on_pvc.claim)
+                } else {
+                    None
+                },
+                image,
+            )
+            .map_err(|error| error.to_string())
     }
 
     /// Returns the spec of a member's largest PVC, which holds its data. The PVC may have been

@@ -307,7 +307,7 @@ async fn create_backup_at(
     match place {
         BackupLocation::Snapshot(name) => {
             let claim = snapshot.data_pvc_name(choice.ordinal).map_err(|why| {
-                Failure::new(FailureKind::Refused, why).hint("use --method physical")
+                Failure::new(FailureKind::Refused, why.to_string()).hint("use --method physical")
             })?;
             let datadir = snapshot.server_folders(choice.ordinal).swap_remove(0).path;
             let volume_snapshot = PendingVolumeSnapshot::new(

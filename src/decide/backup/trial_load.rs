@@ -12,7 +12,7 @@ use crate::model::dump::meaning::{
     AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,
 };
 use crate::model::dump::versioning::RowEndColumn;
-use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name};
+use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8_charset};
 
 /// The database to load into if a dump names none.
 pub const DEFAULT_DATABASE: &str = "dump";
@@ -210,21 +210,6 @@ impl TrialLoadTranslator {
         let selection = with_utf8_charset(format!("USE {}", quote_name(name)));
         [self.create_database_once(name), selection].concat()
     }
-}
-
-/// Wraps a statement so that it is read as UTF-8. The dump may have switched the session to another
-/// character set.
-fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
-    if statement.is_ascii() {
-        return vec![statement.into()];
-    }
-
-    let switch =
-        "SET @kubectl_mariadb_charset = @@character_set_client, character_set_client = utf8mb4";
-    let switch_back = "SET character_set_client = @kubectl_mariadb_charset";
-    [switch.to_owned(), statement, switch_back.to_owned()]
-        .map(OutgoingStatement::from)
-        .into()
 }
 
 /// Whether `name` is a system database, or a plain folder that an earlier release has dumped as a

@@ -15,8 +15,6 @@ use super::{
     server_availability,
 };
 
-/// The default of `gcs.fc_limit`, for a server that does not report its own.
-const DEFAULT_FC_LIMIT: u64 = 16;
 /// Queued write sets that are tolerated in a quiet cluster: as many as clients commit at one
 /// moment.
 const QUIET_QUEUE_LIMIT: u64 = 4;
@@ -347,11 +345,7 @@ fn check_apply_queue(
     status: &WsrepStatus,
 ) -> Option<StopReason> {
     let galera = galera_state(context.snapshot, ordinal)?;
-    let limit = galera
-        .options
-        .get("gcs.fc_limit")
-        .and_then(|limit| limit.parse().ok())
-        .unwrap_or(DEFAULT_FC_LIMIT);
+    let limit = galera.flow_control_limit();
     let name = context.pod_name(ordinal);
 
     let tolerated_queue = match context.scope.tolerated_load {

@@ -1,6 +1,7 @@
 //! Replication: never the primary, never a server that others replicate from, never the last
 //! replica that replicates.
 
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica::ReplicationChannel;
 use crate::model::replication_source::{
@@ -36,7 +37,7 @@ pub(super) fn add_replication_reasons(
             for ordinal in &context.running {
                 let reasons = decision.pod_reasons.entry(*ordinal).or_default();
                 reasons.extend(check_dependent_replicas(context, *ordinal));
-                if responding_server(context, *ordinal)
+                if responding_server(context.snapshot, *ordinal)
                     .is_some_and(|own_server| !own_server.read_only && !is_replicating(own_server))
                 {
                     reasons.push(StopReason::against(MAY_BE_PRIMARY_MESSAGE));
@@ -60,7 +61,7 @@ pub(super) fn add_replication_reasons(
 
     // A replica that never has all rows does not count as a second copy.
     let is_copy = |ordinal: &Ordinal| {
-        responding_server(context, *ordinal)
+        responding_server(context.snapshot, *ordinal)
             .is_none_or(|server| server.channels.is_empty() || server.is_full_replica())
     };
     let other_copies: Vec<Ordinal> = context
@@ -70,7 +71,9 @@ pub(super) fn add_replication_reasons(
         .collect();
     let replicating_count = other_copies
         .iter()
-        .filter(|ordinal| responding_server(context, **ordinal).is_some_and(is_replicating))
+        .filter(|ordinal| {
+            responding_server(context.snapshot, **ordinal).is_some_and(is_replicating)
+        })
         .count();
     let down_primary = primary.filter(|ordinal| {
         matches!(
@@ -83,7 +86,9 @@ pub(super) fn add_replication_reasons(
     let stopping_replica_count = context
         .running
         .iter()
-        .filter(|ordinal| responding_server(context, **ordinal).is_some_and(is_replicating))
+        .filter(|ordinal| {
+            responding_server(context.snapshot, **ordinal).is_some_and(is_replicating)
+        })
         .count();
 
     for ordinal in &context.running {
@@ -103,7 +108,7 @@ pub(super) fn add_replication_reasons(
             )));
         }
 
-        let own_server = responding_server(context, *ordinal);
+        let own_server = responding_server(context.snapshot, *ordinal);
         if own_server.is_some_and(|server| !server.read_only) {
             reasons.push(if own_server.is_some_and(is_replicating) {
                 StopReason::note("it is writable: writes of clients there reach no other server, and fail while it is down")
@@ -147,7 +152,8 @@ fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<Stop
         })
     };
     let replicas = context.remaining_members().into_iter().filter(|other| {
-        responding_server(context, *other).is_some_and(|server| replicates_from_it(*other, server))
+        responding_server(context.snapshot, *other)
+            .is_some_and(|server| replicates_from_it(*other, server))
     });
     let names: Vec<String> = replicas.map(|other| context.pod_name(other)).collect();
     let mut reasons = Vec::new();
@@ -173,8 +179,8 @@ fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<Stop
         )),
     };
     // Servers that replicate from a replica wait for it; clients do not.
-    let is_replica =
-        responding_server(context, ordinal).is_some_and(|server| !server.channels.is_empty());
+    let is_replica = responding_server(context.snapshot, ordinal)
+        .is_some_and(|server| !server.channels.is_empty());
     if let Some(text) = outside_message {
         reasons.push(if is_replica {
             StopReason::note(text)
@@ -187,8 +193,4 @@ fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<Stop
 
 fn is_replicating(server: &Server) -> bool {
     !server.channels.is_empty() && server.channels.iter().all(ReplicationChannel::is_running)
-}
-
-fn responding_server<'a>(context: &StopContext<'a>, ordinal: Ordinal) -> Option<&'a Server> {
-    context.member(ordinal)?.server.known().ok()
 }

@@ -9,7 +9,7 @@ use crate::model::quantity::Quantity;
 use super::containers::small_container;
 use super::manifest::remove_service_account_token;
 use super::variables::array_items;
-use super::{Helper, HelperBuilder, HelperKind};
+use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
 /// The script that keeps a helper pod running. It exits some time after the last exec, because the
 /// plugin may have died.
@@ -85,7 +85,7 @@ impl HelperBuilder<'_> {
         name_suffix: &str,
         claim: &str,
         is_writable: bool,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let (volume, mount) = backup_volume_and_mount(claim, is_writable);
         let mut helper = self.idle_helper(
             (HelperKind::BackupStorage, name_suffix),
@@ -107,7 +107,7 @@ impl HelperBuilder<'_> {
         pod: Option<&Pod>,
         datadir: &str,
         claim: &str,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let mut helper = self.data_writing_helper(
             ordinal,
             HelperKind::BackupStorage,
@@ -121,7 +121,7 @@ impl HelperBuilder<'_> {
             let list = helper.job_manifest["spec"]["template"]["spec"]
                 .pointer_mut(path)
                 .and_then(Value::as_array_mut);
-            list.ok_or("its pod has no volumes")?.push(entry);
+            list.ok_or(PodTemplateError::NoVolumes)?.push(entry);
         }
 
         helper.claims.push((claim.to_owned(), true));
@@ -136,7 +136,7 @@ impl HelperBuilder<'_> {
         volume: &TemporaryServerVolume,
         claim: Option<&str>,
         image: Option<&str>,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let volume = match volume {
             TemporaryServerVolume::NodeDisk => json!({"name": "server", "emptyDir": {}}),
             TemporaryServerVolume::Ephemeral(spec) => {
@@ -196,7 +196,7 @@ impl HelperBuilder<'_> {
 
     /// Gives a helper the resource limits of the database container instead of the small default
     /// ones. Removes its priority class, because it must not preempt other pods.
-    fn with_server_limits(&self, mut helper: Helper) -> Result<Helper, String> {
+    fn with_server_limits(&self, mut helper: Helper) -> Result<Helper, PodTemplateError> {
         let spec = &mut helper.job_manifest["spec"]["template"]["spec"];
         let limits = &self.database_container()?["resources"]["limits"];
         spec["containers"][0]["resources"] = json!({"requests": {"cpu": "10m", "memory": "32Mi"}});
@@ -218,7 +218,7 @@ impl HelperBuilder<'_> {
         mounts: &[Value],
         volumes: &[Value],
         read_only: bool,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let image = image.map_or_else(|| self.member_image(database, None), str::to_owned);
         let command = idle_command();

@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use crate::decide::helper::PodTemplateError;
 use crate::decide::helper::server_option::{ServerOption, inject_server_option};
 use crate::decide::helper::variables::set_pod_name_variables;
 use crate::model::kubernetes::StatefulSet;
@@ -24,16 +25,13 @@ pub const BOOTSTRAP_POD_LABEL: &str = "kubectl-mariadb/bootstrap";
 /// the other members find it, and the volumes of its ordinal. No StatefulSet adopts it, and its
 /// containers are not restarted. With `holds_traffic`, it is never Ready. `server_option` is passed
 /// to its server.
-///
-/// # Errors
-/// Why the pod cannot be built, as one sentence.
 pub fn build_bootstrap_pod(
     set: &StatefulSet,
     template: &Value,
     ordinal: Ordinal,
     holds_traffic: bool,
     server_option: ServerOption,
-) -> Result<Value, String> {
+) -> Result<Value, PodTemplateError> {
     build_bootstrap_pod_as_host(
         set,
         template,
@@ -45,20 +43,17 @@ pub fn build_bootstrap_pod(
 
 /// Like [`build_bootstrap_pod`], but with the volumes of `ordinal` and the host name and labels of
 /// `host`.
-///
-/// # Errors
-/// Why the pod cannot be built, as one sentence.
 pub fn build_bootstrap_pod_as_host(
     set: &StatefulSet,
     template: &Value,
     (ordinal, host): (Ordinal, Ordinal),
     holds_traffic: bool,
     server_option: ServerOption,
-) -> Result<Value, String> {
+) -> Result<Value, PodTemplateError> {
     let host_name = host.pod_name(&set.name);
     let mut labels = template["metadata"]["labels"].clone();
     if !labels.is_object() {
-        return Err("the pod template has no labels".to_owned());
+        return Err(PodTemplateError::NoLabels);
     }
     labels["statefulset.kubernetes.io/pod-name"] = json!(host_name);
     labels["apps.kubernetes.io/pod-index"] = json!(host.to_string());

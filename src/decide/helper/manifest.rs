@@ -9,7 +9,7 @@ use crate::model::names::Ordinal;
 
 use super::containers::{recovery_container, small_container};
 use super::variables::{array_items, copy_sub_path_variables, push_item, set_pod_name_variables};
-use super::{GrastateChange, Helper, HelperKind};
+use super::{GrastateChange, Helper, HelperKind, PodTemplateError};
 
 /// The name of the main container of a helper pod.
 pub const HELPER_CONTAINER: &str = "helper";
@@ -85,13 +85,12 @@ impl HelperBuilder<'_> {
         kind: HelperKind,
         pod: Option<&Pod>,
         datadir: Option<&str>,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let image = self.member_image(database, pod);
 
         if kind == HelperKind::RecoverPosition {
-            let datadir = datadir
-                .ok_or("its data directory was not found, and recovery would use another one")?;
+            let datadir = datadir.ok_or(PodTemplateError::UnknownDatadir)?;
             let init_containers =
                 self.required_init_containers(database, data_volume_name(database, datadir));
             return self.assemble_helper(
@@ -129,7 +128,7 @@ impl HelperBuilder<'_> {
         pod: Option<&Pod>,
         datadir: &str,
         change: &GrastateChange,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let text =
             |state: &Option<Grastate>| state.as_ref().map(ToString::to_string).unwrap_or_default();
         let command = json!([
@@ -151,7 +150,7 @@ impl HelperBuilder<'_> {
         ordinal: Ordinal,
         datadir: &str,
         member: Uuid,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let view = format!(
             "my_uuid: {member}\n#vwbeg\nview_id: 3 {member} 100\nbootstrap: 0\nmember: {member} 0\n#vwend"
         );
@@ -165,7 +164,7 @@ impl HelperBuilder<'_> {
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let command = json!([
             "sh",
             "-c",
@@ -183,7 +182,7 @@ impl HelperBuilder<'_> {
         &self,
         image: &str,
         provider: Option<&str>,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let kind = HelperKind::CheckImage;
         let ordinal = Ordinal(self.set.start_ordinal);
@@ -251,7 +250,7 @@ impl HelperBuilder<'_> {
         pod: Option<&Pod>,
         datadir: &str,
         command: &Value,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let image = self.member_image(database, pod);
 
@@ -277,11 +276,11 @@ impl HelperBuilder<'_> {
         self.assemble_helper(ordinal, kind, pod, &image, container, &[])
     }
 
-    pub(in crate::decide) fn database_container(&self) -> Result<&Value, String> {
+    pub(in crate::decide) fn database_container(&self) -> Result<&Value, PodTemplateError> {
         let name = self.set.layout.server_container.as_str();
         let database = array_items(&self.pod_template["spec"]["containers"])
             .find(|container| container["name"] == name);
-        database.ok_or_else(|| format!("the pod template has no container {name}"))
+        database.ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))
     }
 
     /// The mounts of the database container that come from ConfigMaps, Secrets or projected
@@ -340,7 +339,7 @@ impl HelperBuilder<'_> {
         image: &str,
         mut container: Value,
         init_containers: &[Value],
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let member_pod_name = ordinal.pod_name(&self.set.name);
         if kind == HelperKind::RecoverPosition {
@@ -366,7 +365,7 @@ impl HelperBuilder<'_> {
         let mut volumes = self.member_volumes(ordinal, kind);
         volumes.push(json!({"name": SCRATCH_VOLUME, "emptyDir": {}}));
         if mount_paths.is_empty() {
-            return Err("its data is not on a PVC, so it was deleted with its pod".to_owned());
+            return Err(PodTemplateError::DataNotOnPvc);
         }
 
         let mut spec = self.base_pod_spec(pod);

@@ -5,12 +5,14 @@ mod backups;
 pub mod bootstrap_pod;
 mod containers;
 mod host_name;
+mod log;
 mod manifest;
 mod plan;
 mod refusal;
 mod seeder;
 pub mod server_option;
 mod standalone;
+mod template_error;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -23,11 +25,14 @@ use serde_json::Value;
 
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
-use crate::model::version::Version;
 
 pub use backups::{
     BACKUPS_MOUNT_PATH, TEMPORARY_SERVER_PATH, TemporaryServerVolume, clone_claim_spec,
     requested_claim_size,
+};
+pub use log::{
+    confirm_grastate_written, confirm_gvwstate_written, confirm_seed_finished, missing_provider,
+    parse_server_version,
 };
 pub use manifest::{
     HELPER_CONTAINER, HELPER_LABEL, HelperBuilder, STATEFUL_SET_LABEL, helper_selector,
@@ -37,11 +42,10 @@ pub use plan::{
     HelperPlan, exclusive_mount_conflict, plan_inspections, plan_inspections_for, plan_recoveries,
     unread_ordinals,
 };
-pub use seeder::{ReseedTask, confirm_seed_finished};
+pub use seeder::ReseedTask;
 pub use standalone::standalone_storage_helpers;
+pub use template_error::PodTemplateError;
 pub use trial::TrialResult;
-
-use refusal::find_script_refusal;
 
 /// Shell functions that distinguish databases from other folders, and find a chart's option file.
 pub const FOLDER_FUNCTIONS: &str = include_str!("folders.sh");
@@ -175,10 +179,22 @@ impl Helper {
     }
 }
 
+/// A change by an admission controller that makes a helper pod unsafe to run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HarmfulAdmission {
+    #[error(
+        "an admission controller adds the container {0} to the helper pod, which would then never \
+         end"
+    )]
+    InjectedContainer(String),
+    #[error("an admission controller makes a volume of the helper pod writable")]
+    WritableVolume,
+}
+
 /// Checks that admission controllers did not alter the `stored` pod in a harmful way. An injected
 /// container would keep it running, and a read-only helper must not get a writable volume (safety
 /// C3).
-pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), String> {
+pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), HarmfulAdmission> {
     let spec_items = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
 
     // An init container ends before the helper begins, unless it is a native sidecar.
@@ -189,9 +205,7 @@ pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), String>
         .filter_map(|container| container["name"].as_str())
         .find(|name| !helper.container_names.iter().any(|own| own == name));
     if let Some(name) = injected {
-        return Err(format!(
-            "an admission controller adds the container {name} to the helper pod, which would then never end"
-        ));
+        return Err(HarmfulAdmission::InjectedContainer(name.to_owned()));
     }
 
     let is_read_only = |volume: &Value| {
@@ -199,84 +213,8 @@ pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), String>
         claim.is_null() || claim["readOnly"] == true
     };
     if helper.kind == HelperKind::Inspect && !spec_items("volumes").all(is_read_only) {
-        return Err("an admission controller makes a volume of the helper pod writable".to_owned());
+        return Err(HarmfulAdmission::WritableVolume);
     }
 
     Ok(())
-}
-
-/// Parses the server version from the log of a `CheckImage` helper.
-pub fn parse_server_version(log: &str) -> Result<Version, String> {
-    let version = log
-        .lines()
-        .find_map(|line| line.split_once(" Ver ")?.1.split_whitespace().next());
-    let version = version.ok_or_else(|| {
-        let last_line = log
-            .lines()
-            .map(str::trim)
-            .rfind(|line| !line.is_empty())
-            .unwrap_or("nothing");
-        format!("no MariaDB server in the image prints its version; last output: {last_line}")
-    })?;
-
-    version.parse()
-}
-
-/// Checks that the log of a helper confirms that it wrote `gvwstate.dat`.
-pub fn confirm_gvwstate_written(log: &str) -> Result<(), String> {
-    if log
-        .lines()
-        .any(|line| line.trim_end() == "kubectl-mariadb: gvwstate.dat: written")
-    {
-        return Ok(());
-    }
-
-    Err(find_script_refusal(log)
-        .unwrap_or_else(|| "the log of the helper pod does not say that it was written".to_owned()))
-}
-
-/// The path of the Galera library that the image lacks, according to the log of a `CheckImage`
-/// helper.
-#[must_use]
-pub fn missing_provider(log: &str) -> Option<&str> {
-    log.lines()
-        .find_map(|line| line.strip_prefix("kubectl-mariadb: missing: "))
-}
-
-/// Checks that the log of a helper confirms the `change` of `grastate.dat`.
-///
-/// # Errors
-/// If the script refused, its log does not show the result, or the file has other contents.
-pub fn confirm_grastate_written(log: &str, change: &GrastateChange) -> Result<(), String> {
-    const RESULT_PREFIX: &str = "kubectl-mariadb: grastate.dat: ";
-
-    if let Some(why) = find_script_refusal(log) {
-        return Err(format!("it was refused: {why}"));
-    }
-
-    let Some((_, reported)) = log
-        .lines()
-        .rev()
-        .find_map(|line| line.split_once(RESULT_PREFIX))
-    else {
-        return Err("it is unknown whether grastate.dat was written: the log of the helper pod does not say so".to_owned());
-    };
-
-    let expected = change.after.as_ref().map(|state| {
-        let seqno = state
-            .seqno
-            .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-        let safe = state
-            .safe_to_bootstrap
-            .map(|safe| format!(" safe_to_bootstrap {}", u8::from(safe)))
-            .unwrap_or_default();
-        format!("uuid {} seqno {seqno}{safe}", state.uuid)
-    });
-
-    let reported = reported.trim_end();
-    if reported == expected.unwrap_or_default() {
-        Ok(())
-    } else {
-        Err(format!("grastate.dat now says `{reported}`"))
-    }
 }

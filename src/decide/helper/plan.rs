@@ -95,7 +95,9 @@ fn plan_helpers(
 
         let helper = match helper_obstacle(snapshot, ordinal, member, kind, claim_nodes) {
             Some(reason) => Err(reason),
-            None => builder.volume_helper(ordinal, kind, pod, datadir),
+            None => builder
+                .volume_helper(ordinal, kind, pod, datadir)
+                .map_err(|error| error.to_string()),
         };
         match helper {
             Ok(helper) => plan.helpers.push(helper),

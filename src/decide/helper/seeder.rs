@@ -5,8 +5,7 @@ use serde_json::json;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
-use super::refusal::find_script_refusal;
-use super::{Helper, HelperBuilder, HelperKind};
+use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
 /// The script that receives a copy, prepares it, and moves it into place when it is complete.
 const SEED_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
@@ -28,7 +27,7 @@ pub enum ReseedTask<'a> {
 
 impl HelperBuilder<'_> {
     /// Builds a helper that receives a copy in the data directory of a new ordinal.
-    pub fn seed_helper(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, String> {
+    pub fn seed_helper(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, PodTemplateError> {
         let mut helper = self.copy_receiving_helper(ordinal, None, datadir, &["new"])?;
 
         // The new volume is created where this pod runs, and the member must be able to run there,
@@ -48,7 +47,7 @@ impl HelperBuilder<'_> {
         pod: Option<&Pod>,
         datadir: &str,
         task: ReseedTask<'_>,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         match task {
             ReseedTask::Copy {
                 operation_id,
@@ -92,7 +91,7 @@ impl HelperBuilder<'_> {
         pod: Option<&Pod>,
         datadir: &str,
         task: &[&str],
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let command = [&["sh", "-c", SEED_SCRIPT, "seed", datadir], task].concat();
         let mut helper =
             self.data_writing_helper(ordinal, HelperKind::Seed, pod, datadir, &json!(command))?;
@@ -107,27 +106,4 @@ impl HelperBuilder<'_> {
             };
         Ok(helper)
     }
-}
-
-/// Checks that the log of a seed or reseed helper confirms that it has finished.
-pub fn confirm_seed_finished(log: &str) -> Result<(), String> {
-    if let Some(why) = find_script_refusal(log) {
-        return Err(why);
-    }
-
-    if log
-        .lines()
-        .any(|line| line.trim_end() == "kubectl-mariadb: finished")
-    {
-        return Ok(());
-    }
-
-    let last_line = log
-        .lines()
-        .map(str::trim)
-        .rfind(|line| !line.is_empty())
-        .unwrap_or("nothing");
-    Err(format!(
-        "its helper pod did not finish; last output: {last_line}"
-    ))
 }

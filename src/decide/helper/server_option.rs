@@ -7,6 +7,7 @@
 
 use serde_json::{Value, json};
 
+use super::{PodTemplateError, TrialResult};
 use crate::model::kubernetes::{ControllerRef, StatefulSet};
 
 use super::variables::push_item;
@@ -66,14 +67,14 @@ pub fn inject_server_option(
     annotations: &mut Value,
     spec: &mut Value,
     option: ServerOption,
-) -> Result<(), String> {
+) -> Result<(), PodTemplateError> {
     let name = set.layout.server_container.as_str();
     let containers = spec["containers"].as_array_mut();
     let database = containers
         .into_iter()
         .flatten()
         .find(|container| container["name"] == name);
-    let database = database.ok_or_else(|| format!("the pod template has no container {name}"))?;
+    let database = database.ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))?;
 
     if set.layout.chart.is_some() {
         set_variable(
@@ -124,7 +125,7 @@ pub fn inject_server_option(
 }
 
 /// The directory whose `my.cnf` the server already reads.
-fn configured_home(database: &Value) -> Result<Option<&str>, String> {
+fn configured_home(database: &Value) -> Result<Option<&str>, PodTemplateError> {
     let variables = || database["env"].as_array().into_iter().flatten();
     let Some(variable) = HOME_VARIABLES
         .iter()
@@ -138,10 +139,9 @@ fn configured_home(database: &Value) -> Result<Option<&str>, String> {
         .filter(|value| !value.contains("$("))
     {
         Some(home) => Ok(Some(home).filter(|home| !home.is_empty())),
-        None => Err(format!(
-            "the pod template takes {} from elsewhere, so the bootstrap switch cannot be added to it",
-            variable["name"]
-        )),
+        None => Err(PodTemplateError::IndirectHomeVariable {
+            variable: variable["name"].as_str().unwrap_or_default().to_owned(),
+        }),
     }
 }
 
@@ -156,15 +156,14 @@ fn overrides_defaults_file(database: &Value) -> bool {
     })
 }
 
-fn add_argument(database: &mut Value, argument: &str) -> Result<(), String> {
+fn add_argument(database: &mut Value, argument: &str) -> Result<(), PodTemplateError> {
     let first = database["command"][0].as_str();
     let program = first.map(|path| path.rsplit('/').next().unwrap_or(path));
     if let Some(program) = program.filter(|program| !ARGUMENT_FORWARDING_PROGRAMS.contains(program))
     {
-        return Err(format!(
-            "the database container starts {program}, which may not pass the bootstrap switch to the server; with --defaults-file or \
-             --no-defaults the server does not read it from another file"
-        ));
+        return Err(PodTemplateError::UnknownStartProgram {
+            program: program.to_owned(),
+        });
     }
 
     push_item(&mut database["args"], json!(argument));
@@ -178,20 +177,20 @@ fn set_variable(container: &mut Value, name: &str, value: &str) {
     push_item(&mut container["env"], json!({"name": name, "value": value}));
 }
 
-/// Checks in the log of a trial start whether the option reached the server. `None` if the log does
-/// not show that yet.
+/// The result of a trial start according to its log. `None` if the log does not show yet whether
+/// the option reached the server.
 #[must_use]
-pub fn check_option_reached_server(log: &str) -> Option<Result<(), String>> {
+pub fn trial_result_from_log(log: &str) -> Option<TrialResult> {
     let names_trial_value =
         |line: &str| line.contains("rror while setting value 'kubectl-mariadb-trial'");
     if log.lines().any(names_trial_value) {
-        return Some(Ok(()));
+        return Some(TrialResult::OptionRead);
     }
 
     // `[Note] Starting MariaDB 11.8.9-MariaDB … as process 1`; before 10.11: `mariadbd (server …)
     // starting as process 1 …`.
     let start_line = log.lines().find(|line| line.contains(" as process "))?;
-    Some(Err(format!(
+    Some(TrialResult::OptionNotRead(format!(
         "the server started without it: {}",
         start_line.trim()
     )))

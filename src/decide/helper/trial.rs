@@ -16,7 +16,7 @@ use super::manifest::{
 };
 use super::server_option::ServerOption;
 use super::variables::{array_items, copy_sub_path_variables, set_pod_name_variables};
-use super::{Helper, HelperBuilder, HelperKind};
+use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
 /// The result of a trial start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl HelperBuilder<'_> {
         ordinal: Ordinal,
         pod: Option<&Pod>,
         datadir: &str,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, PodTemplateError> {
         let mut bootstrap_pod = bootstrap_pod::build_bootstrap_pod(
             self.set,
             self.pod_template,
@@ -76,7 +76,7 @@ impl HelperBuilder<'_> {
             .find(|container| container["name"] == name);
         let mut database = database
             .cloned()
-            .ok_or_else(|| format!("the pod template has no container {name}"))?;
+            .ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))?;
         let image = self.member_image(&database, pod);
         let data = data_volume_name(&database, datadir).cloned();
         let member_pod_name = ordinal.pod_name(&self.set.name);

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{CreateStatement, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, quote_qualified_name};
+use crate::model::dump::{
+    DumpStatement, OutgoingStatement, quote_name, quote_qualified_name, with_utf8_charset,
+};
 
-use super::rewrite::{DatabaseNameMap, StatementRewrite, use_database, with_utf8_charset};
+use super::rewrite::{DatabaseNameMap, StatementRewrite, use_database};
 use super::scope::{RestoreScope, RestoredDatabase};
 use super::script::LOAD_SESSION_SETUP_SQL;
 use super::survey::ClusterSurvey;

@@ -7,7 +7,7 @@ use crate::model::dump::meaning::{
     AssignedVariable, Assignment, CreateStatement, ObjectKind, ObjectName,
 };
 use crate::model::dump::tokens::Token;
-use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name};
+use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8_charset};
 
 use super::scope::RestoreScope;
 
@@ -253,23 +253,6 @@ pub(super) fn is_server_setting(variable: &AssignedVariable) -> bool {
         AssignedVariable::Session(name) => REPLICATION_SETTINGS.contains(&name.as_str()),
         AssignedVariable::User(_) => false,
     }
-}
-
-/// Wraps a generated statement so that its names are read as UTF-8, although the session has the
-/// dump's character set.
-pub(super) fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
-    if statement.is_ascii() {
-        return vec![statement.into()];
-    }
-
-    [
-        "SET @kubectl_mariadb_charset = @@character_set_client, character_set_client = utf8mb4"
-            .to_owned(),
-        statement,
-        "SET character_set_client = @kubectl_mariadb_charset".to_owned(),
-    ]
-    .map(OutgoingStatement::from)
-    .into()
 }
 
 /// Returns the statements for `USE database`.

@@ -11,12 +11,11 @@ use crate::model::dump::meaning::{
 };
 use crate::model::dump::{
     DumpError, DumpStatement, OutgoingStatement, quote_name, quote_qualified_name,
+    with_utf8_charset,
 };
 
 use super::job::RestoreJob;
-use super::rewrite::{
-    DatabaseNameMap, RestoreSide, StatementRewrite, use_database, with_utf8_charset,
-};
+use super::rewrite::{DatabaseNameMap, RestoreSide, StatementRewrite, use_database};
 
 /// The session settings for loading a dump. Tables may be older than the limits of strict mode, a
 /// client that uses a table must not delay the load for a day, and the dump reader assumes the

@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{DumpLocation, OutgoingStatement, quote_name, quote_qualified_name};
+use crate::model::dump::{
+    DumpLocation, OutgoingStatement, quote_name, quote_qualified_name, with_utf8_charset,
+};
 use crate::model::sql::Quoting;
 use crate::model::sql::quote_string;
 
 use super::programs::{ViewReferences, sort_views_by_dependency};
-use super::rewrite::{use_database, with_utf8_charset};
+use super::rewrite::use_database;
 use super::scope::{RestoreScope, RestoredDatabase};
 use super::survey::LiveDatabaseObjects;
 

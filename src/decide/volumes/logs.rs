@@ -31,32 +31,64 @@ pub struct BinlogHistory {
     pub log_name: String,
 }
 
+/// Why the binary log on a volume cannot be compared with the running servers.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum IncomparableBinlog {
+    /// A server did not respond, so a later check may succeed.
+    #[error("{0}")]
+    ServerUnknown(Why),
+    #[error("it is unknown which server is the primary, so there is no log to compare with")]
+    UnknownPrimary,
+    #[error("the servers do not log what they replicate, so no log can be compared")]
+    ReplicatedChangesNotLogged,
+    #[error(
+        "the servers store their binary log in InnoDB, and no file of a stopped server shows the \
+         end of it"
+    )]
+    StoredInInnodb,
+    #[error("the binary log of {primary} does not go back far enough to compare with")]
+    IncompleteHistory { primary: String },
+    #[error("{pod} has transactions that {primary} lacks")]
+    ErrantReplica { pod: String, primary: String },
+    #[error("the servers name their binary logs differently ({})", .0.join(", "))]
+    DifferentNames(Vec<String>),
+    #[error("the location of the binary log of {pod} is unknown")]
+    UnknownLocation { pod: String },
+    #[error("{pod} has its binary log outside of its data directory, in {folder}")]
+    OutsideDatadir { pod: String, folder: String },
+    #[error("its binary log {name} was empty")]
+    EmptyOnVolume { name: String },
+    #[error("the servers log to {name}, but the log on this volume is {}", .found.join(", "))]
+    MissingOnVolume { name: String, found: Vec<String> },
+}
+
 /// Whether the volumes of stopped members can be compared with the running members, by Galera's
 /// state files or by binary logs.
 #[must_use]
 pub fn can_compare_volumes(snapshot: &Snapshot) -> bool {
     Topology::from_snapshot(snapshot) == Topology::Galera
-        || matches!(BinlogHistory::from_snapshot(snapshot), Ok(Ok(_)))
+        || BinlogHistory::from_snapshot(snapshot).is_ok()
 }
 
 impl BinlogHistory {
-    /// Collects the history of the running servers. The inner `Err` says why it cannot be compared
-    /// with a binary log.
-    ///
-    /// # Errors
-    /// If a server did not respond.
-    pub fn from_snapshot(snapshot: &Snapshot) -> Result<Result<Self, String>, Why> {
+    /// Collects the history of the running servers.
+    pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, IncomparableBinlog> {
         let mut servers: BTreeMap<Ordinal, &Server> = BTreeMap::new();
         for (ordinal, member) in snapshot.expected_members() {
-            servers.insert(ordinal, member.server.known().map_err(Clone::clone)?);
+            let server = member
+                .server
+                .known()
+                .map_err(|why| IncomparableBinlog::ServerUnknown(why.clone()))?;
+            servers.insert(ordinal, server);
         }
-        Ok(Self::from_servers(snapshot, &servers))
+
+        Self::from_servers(snapshot, &servers)
     }
 
     fn from_servers(
         snapshot: &Snapshot,
         servers: &BTreeMap<Ordinal, &Server>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, IncomparableBinlog> {
         let primary_ordinal = match Topology::from_snapshot(snapshot) {
             Topology::Replication {
                 primary: Primary::Pod(ordinal),
@@ -66,31 +98,24 @@ impl BinlogHistory {
         };
         let (ordinal, primary) = primary_ordinal
             .and_then(|ordinal| Some((ordinal, *servers.get(&ordinal)?)))
-            .ok_or(
-                "it is unknown which server is the primary, so there is no log to compare with",
-            )?;
+            .ok_or(IncomparableBinlog::UnknownPrimary)?;
 
         let logs_too_little =
-            |server: &&&Server| !server.binlog.is_enabled || !server.binlog.logs_replica_updates;
-        if servers.values().any(|server| logs_too_little(&server)) {
-            return Err(
-                "the servers do not log what they replicate, so no log can be compared".to_owned(),
-            );
+            |server: &&Server| !server.binlog.is_enabled || !server.binlog.logs_replica_updates;
+        if servers.values().any(logs_too_little) {
+            return Err(IncomparableBinlog::ReplicatedChangesNotLogged);
         }
         if servers.values().any(|server| server.binlog.is_in_innodb) {
-            return Err(
-                "the servers store their binary log in InnoDB, and no file of a stopped server shows the end of it".to_owned()
-            );
+            return Err(IncomparableBinlog::StoredInInnodb);
         }
 
         let logged = &primary.gtid.binlog_state;
         let is_logged =
             |gtid: &Gtid| logged.last_sequence(gtid.domain, gtid.server) >= gtid.sequence;
         if logged.is_empty() || !primary.gtid.slave_pos.0.values().all(is_logged) {
-            return Err(format!(
-                "the binary log of {} does not go back far enough to compare with",
-                snapshot.pod_name(ordinal)
-            ));
+            return Err(IncomparableBinlog::IncompleteHistory {
+                primary: snapshot.pod_name(ordinal),
+            });
         }
 
         let mut replica_positions = BTreeMap::new();
@@ -102,10 +127,10 @@ impl BinlogHistory {
                 .iter()
                 .any(|errant| errant.server != primary.server_id)
             {
-                return Err(format!(
-                    "{pod} has transactions that {} lacks",
-                    snapshot.pod_name(ordinal)
-                ));
+                return Err(IncomparableBinlog::ErrantReplica {
+                    pod,
+                    primary: snapshot.pod_name(ordinal),
+                });
             }
             replica_positions.insert(
                 pod,
@@ -126,10 +151,7 @@ impl BinlogHistory {
                 replica_positions,
                 log_name: name.clone(),
             }),
-            _ => Err(format!(
-                "the servers name their binary logs differently ({})",
-                names.join(", ")
-            )),
+            _ => Err(IncomparableBinlog::DifferentNames(names)),
         }
     }
 
@@ -143,23 +165,16 @@ impl BinlogHistory {
         &self,
         pod: &str,
         logs_on_volume: &'a BTreeMap<String, GtidState>,
-    ) -> Result<&'a GtidState, String> {
+    ) -> Result<&'a GtidState, IncomparableBinlog> {
         let name = self.log_name.replace(POD_PLACEHOLDER, pod);
-        let found_names = || {
-            logs_on_volume
-                .keys()
-                .map(String::as_str)
-                .collect::<Vec<_>>()
-                .join(", ")
-        };
 
         match logs_on_volume.get(&name) {
-            Some(state) if state.is_empty() => Err(format!("its binary log {name} was empty")),
+            Some(state) if state.is_empty() => Err(IncomparableBinlog::EmptyOnVolume { name }),
             Some(state) => Ok(state),
-            None => Err(format!(
-                "the servers log to {name}, but the log on this volume is {}",
-                found_names()
-            )),
+            None => Err(IncomparableBinlog::MissingOnVolume {
+                name,
+                found: logs_on_volume.keys().cloned().collect(),
+            }),
         }
     }
 
@@ -212,9 +227,9 @@ fn binlog_name_pattern(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     server: &Server,
-) -> Result<String, String> {
+) -> Result<String, IncomparableBinlog> {
     let pod = snapshot.pod_name(ordinal);
-    let unknown = || format!("the location of the binary log of {pod} is unknown");
+    let unknown = || IncomparableBinlog::UnknownLocation { pod: pod.clone() };
     let basename = server.binlog.basename.as_deref().ok_or_else(unknown)?;
     let datadir = snapshot.members[&ordinal]
         .files
@@ -225,9 +240,10 @@ fn binlog_name_pattern(
 
     let (folder, stem) = basename.rsplit_once('/').ok_or_else(unknown)?;
     if folder.trim_end_matches('/') != datadir {
-        return Err(format!(
-            "{pod} has its binary log outside of its data directory, in {folder}"
-        ));
+        return Err(IncomparableBinlog::OutsideDatadir {
+            pod,
+            folder: folder.to_owned(),
+        });
     }
 
     Ok(stem.replacen(&pod, POD_PLACEHOLDER, 1))

@@ -242,8 +242,7 @@ pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<String>>
         ]),
         Topology::Galera => surviving_galera_data(snapshot).map_err(|why| vec![why]),
         Topology::Replication { .. } => Ok(match BinlogHistory::from_snapshot(snapshot) {
-            Ok(Ok(logs)) => SurvivingData::Replication { logs },
-            Ok(Err(why)) => SurvivingData::NotComparable(why),
+            Ok(logs) => SurvivingData::Replication { logs },
             Err(why) => SurvivingData::NotComparable(why.to_string()),
         }),
         Topology::Single | Topology::Independent => Ok(SurvivingData::NotComparable(
@@ -425,11 +424,11 @@ pub fn decide_leftover(
                 was_sole_member,
             }),
             survivors,
-        ) => match check_members_have_position(uuid, seqno, was_sole_member, isolated, survivors) {
-            Ok(reason) => {
+        ) => match compare_galera_position(uuid, seqno, was_sole_member, isolated, survivors) {
+            VolumeRedundancy::Redundant(reason) => {
                 return LeftoverDecision::Delete { reason, loss: None };
             }
-            Err(because) => (because, format!("{uuid}:{seqno}")),
+            VolumeRedundancy::MayBeUnique(reason) => (reason, format!("{uuid}:{seqno}")),
         },
         (Ok(StoredData::BinlogShutdown(found)), SurvivingData::Replication { logs }) => {
             match logs.final_log_state(&leftover.pod, &found) {
@@ -498,22 +497,29 @@ pub fn decide_leftover(
     }
 }
 
-/// Checks that every member has the data of a Galera member that stopped at `uuid:seqno`. Both `Ok`
-/// and `Err` hold the explanation for the user.
-fn check_members_have_position(
+/// Whether the members have the data of a volume, with the explanation for the user.
+enum VolumeRedundancy {
+    /// Every member has the data.
+    Redundant(String),
+    /// The volume may have the only copy of some write sets.
+    MayBeUnique(String),
+}
+
+/// Compares the members with the volume of a Galera member that stopped at `uuid:seqno`.
+fn compare_galera_position(
     uuid: Uuid,
     seqno: u64,
     was_alone: bool,
     isolated: Option<&LeftoverVolumes>,
     survivors: &SurvivingData,
-) -> Result<String, String> {
+) -> VolumeRedundancy {
     let committed = match survivors {
         SurvivingData::Galera {
             state_uuid,
             committed,
         } if uuid == *state_uuid => *committed,
         _ => {
-            return Err(
+            return VolumeRedundancy::MayBeUnique(
                 "it has another state UUID than the members: no other server has its data"
                     .to_owned(),
             );
@@ -521,21 +527,21 @@ fn check_members_have_position(
     };
 
     if seqno > committed {
-        return Err(format!(
+        return VolumeRedundancy::MayBeUnique(format!(
             "it is ahead of the members, which are at {committed}: no other server has its last write sets"
         ));
     }
 
     let divergence_note = "the same seqnos may be other rows there";
     match isolated {
-        _ if was_alone => Err(format!(
+        _ if was_alone => VolumeRedundancy::MayBeUnique(format!(
             "its server was alone in a primary component when it ended, and the members continued without it: {divergence_note}"
         )),
-        Some(isolated) => Err(format!(
+        Some(isolated) => VolumeRedundancy::MayBeUnique(format!(
             "the server of {} was alone in a primary component when it ended, and this one may have been with it before: {divergence_note}",
             isolated.pod
         )),
-        None => Ok(format!(
+        None => VolumeRedundancy::Redundant(format!(
             "every member has {uuid}:{seqno} and all before it: the members are at {committed} or later"
         )),
     }

@@ -5,6 +5,7 @@ mod waiting;
 use std::fmt;
 
 use crate::model::galera::GaleraComponents;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
@@ -299,10 +300,6 @@ fn responding_replicas(
     wanted.filter_map(|(ordinal, member)| {
         Some((snapshot.pod_name(ordinal), member.server.known().ok()?))
     })
-}
-
-fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
-    snapshot.members.get(&ordinal)?.server.known().ok()
 }
 
 /// A message for each server that did not respond, with the reason.

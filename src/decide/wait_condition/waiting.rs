@@ -1,13 +1,11 @@
 //! Repeated checks: two that agree end a wait.
 
-use super::{
-    ConditionState, WaitCondition, evaluate_condition, is_delayed, responding_replicas,
-    responding_server,
-};
+use super::{ConditionState, WaitCondition, evaluate_condition, is_delayed, responding_replicas};
 use crate::decide::exit::missing_facts;
 use crate::decide::operation::checks::expected_topology::describe_unapplied_replica;
 use crate::decide::stability::compare_checks;
 use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};

@@ -170,29 +170,40 @@ impl BackupFileInfo {
     }
 
     /// Checks that a file that was read has the recorded size and checksum.
-    ///
-    /// # Errors
-    /// How the file differs, as one sentence.
     pub fn verify_size_and_checksum(
         &self,
         file: impl Display,
         size: u64,
         sha256: &str,
-    ) -> Result<(), String> {
+    ) -> Result<(), BackupFileMismatch> {
         if size != self.size_bytes {
-            return Err(format!(
-                "{file} has {size} bytes instead of {}",
-                self.size_bytes
-            ));
+            return Err(BackupFileMismatch::Size {
+                file: file.to_string(),
+                actual: size,
+                recorded: self.size_bytes,
+            });
         }
 
         match &self.sha256 {
-            Some(recorded) if recorded != sha256 => Err(format!(
-                "{file} was changed since it was made: its checksum differs"
-            )),
+            Some(recorded) if recorded != sha256 => Err(BackupFileMismatch::Checksum {
+                file: file.to_string(),
+            }),
             _ => Ok(()),
         }
     }
+}
+
+/// How a backup file differs from its description.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BackupFileMismatch {
+    #[error("{file} has {actual} bytes instead of {recorded}")]
+    Size {
+        file: String,
+        actual: u64,
+        recorded: u64,
+    },
+    #[error("{file} was changed since it was made: its checksum differs")]
+    Checksum { file: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -293,15 +304,21 @@ pub struct LastBackup {
     pub description: Option<Box<BackupDescription>>,
 }
 
+/// Why a text is not a usable backup description. The message follows the name of the file.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidDescription {
+    #[error("describes no backup: {0}")]
+    Malformed(serde_json::Error),
+    #[error("was written by a newer version of kubectl mariadb")]
+    NewerFormat,
+}
+
 /// Parses the JSON description of a backup.
-///
-/// # Errors
-/// The error text completes a sentence that begins with the name of the file.
-pub fn parse_description_json(text: &str) -> Result<BackupDescription, String> {
+pub fn parse_description_json(text: &str) -> Result<BackupDescription, InvalidDescription> {
     let mut backup: BackupDescription =
-        serde_json::from_str(text).map_err(|problem| format!("describes no backup: {problem}"))?;
+        serde_json::from_str(text).map_err(InvalidDescription::Malformed)?;
     if backup.format_version > NEWEST_DESCRIPTION_FORMAT {
-        return Err("was written by a newer version of kubectl mariadb".to_owned());
+        return Err(InvalidDescription::NewerFormat);
     }
 
     // Earlier releases listed every folder of the data directory.

@@ -96,6 +96,24 @@ pub enum DumpError {
     },
 }
 
+/// Wraps a generated statement so that its names are read as UTF-8, although the session has the
+/// dump's character set.
+#[must_use]
+pub fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
+    if statement.is_ascii() {
+        return vec![statement.into()];
+    }
+
+    [
+        "SET @kubectl_mariadb_charset = @@character_set_client, character_set_client = utf8mb4"
+            .to_owned(),
+        statement,
+        "SET character_set_client = @kubectl_mariadb_charset".to_owned(),
+    ]
+    .map(OutgoingStatement::from)
+    .into()
+}
+
 /// Encloses a name in backquotes, and escapes those inside it.
 #[must_use]
 pub fn quote_name(name: &str) -> String {

@@ -110,7 +110,11 @@ fn damage_is_an_error_that_names_the_line() {
             "safe_to_bootstrap is `yes`, not 0 or 1",
         ),
     ] {
-        assert_eq!(Grastate::parse(text), Err(problem.to_owned()), "{text:?}");
+        assert_eq!(
+            Grastate::parse(text).unwrap_err().to_string(),
+            problem,
+            "{text:?}"
+        );
     }
 }
 

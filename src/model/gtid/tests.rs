@@ -50,12 +50,14 @@ fn lists_are_read_in_every_form_servers_print() {
         "0-1-2,0-3-4"
             .parse::<GtidList>()
             .unwrap_err()
+            .to_string()
             .contains("domain 0 twice")
     );
     assert!(
         "0-1-2,0-1-4"
             .parse::<GtidState>()
             .unwrap_err()
+            .to_string()
             .contains("server 1 of domain 0 twice")
     );
 }

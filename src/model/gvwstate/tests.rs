@@ -69,7 +69,11 @@ fn damage_is_an_error_that_names_the_line() {
         ),
         ("my_uuid: 2ec756a1\n".to_owned(), "`2ec756a1` is no UUID"),
     ] {
-        assert_eq!(Gvwstate::parse(&text), Err(problem.to_owned()), "{text:?}");
+        assert_eq!(
+            Gvwstate::parse(&text).unwrap_err().to_string(),
+            problem,
+            "{text:?}"
+        );
     }
 }
 

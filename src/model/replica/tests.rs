@@ -153,8 +153,10 @@ fn a_missing_or_invalid_column_is_named_in_the_error() {
             None => damaged.remove(column),
         };
         assert_eq!(
-            ReplicationChannel::from_row(&damaged),
-            Err(problem.to_owned())
+            ReplicationChannel::from_row(&damaged)
+                .unwrap_err()
+                .to_string(),
+            problem
         );
     }
 

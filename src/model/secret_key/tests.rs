@@ -18,7 +18,7 @@ fn a_secret_and_its_key_are_named_together() {
         "secret/a/b:c",
         "hunter2",
     ] {
-        let error = read(text).unwrap_err();
+        let error = read(text).unwrap_err().to_string();
         assert!(error.ends_with("secret/NAME:KEY"), "{text}: {error}");
     }
 }

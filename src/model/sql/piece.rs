@@ -12,24 +12,32 @@ pub struct Quoting {
 impl Quoting {
     /// Every combination of the two modes.
     pub const ALL: [Self; 4] = [
-        Self::new(false, false),
-        Self::new(false, true),
-        Self::new(true, false),
-        Self::new(true, true),
-    ];
-
-    const fn new(ansi_quotes: bool, no_backslash_escapes: bool) -> Self {
         Self {
-            ansi_quotes,
-            no_backslash_escapes,
-        }
-    }
+            ansi_quotes: false,
+            no_backslash_escapes: false,
+        },
+        Self {
+            ansi_quotes: false,
+            no_backslash_escapes: true,
+        },
+        Self {
+            ansi_quotes: true,
+            no_backslash_escapes: false,
+        },
+        Self {
+            ansi_quotes: true,
+            no_backslash_escapes: true,
+        },
+    ];
 
     /// The quoting rules for a value of `@@sql_mode`.
     #[must_use]
     pub fn from_sql_mode(sql_mode: &str) -> Self {
         let has = |mode: &str| sql_mode.split(',').any(|set| set == mode);
-        Self::new(has("ANSI_QUOTES"), has("NO_BACKSLASH_ESCAPES"))
+        Self {
+            ansi_quotes: has("ANSI_QUOTES"),
+            no_backslash_escapes: has("NO_BACKSLASH_ESCAPES"),
+        }
     }
 }
 

@@ -186,8 +186,10 @@ fn a_missing_or_invalid_variable_is_named_in_the_error() {
             None => damaged.remove(name),
         };
         assert_eq!(
-            WsrepStatus::from_variables(&damaged),
-            Err(problem.to_owned())
+            WsrepStatus::from_variables(&damaged)
+                .unwrap_err()
+                .to_string(),
+            problem
         );
     }
 }

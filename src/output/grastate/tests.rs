@@ -51,7 +51,7 @@ fn report_with_positions(snapshot: Snapshot, positions: &[(u32, u64)]) -> Grasta
 }
 
 fn render_text(report: &GrastateReport, width: u16, wide: bool) -> String {
-    let mut out = StyledText::new(true, Some(width), wide);
+    let mut out = StyledText::new(Some(width)).with_wide_tables(wide);
     GrastateOutput::new(report, &[], &InheritedFlags::default()).render(wide, &mut out);
     out.paint(false)
 }
@@ -148,7 +148,7 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
         }
         .volume_helper(Ordinal(1), kind, pod, Some("/var/lib/mysql"))
         .unwrap();
-        let mut out = StyledText::new(true, Some(80), false);
+        let mut out = StyledText::new(Some(80));
         render_helper_plan(
             &report.snapshot.target,
             std::slice::from_ref(&helper),

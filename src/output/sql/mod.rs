@@ -16,7 +16,7 @@ use crate::failure::Failure;
 use crate::model::sql::SplitStatement;
 
 use self::document::{DocumentSyntax, SqlDocumentWriter};
-use self::table::ResultTable;
+use self::table::{ResultTable, ResultTableOptions};
 use buffered::BufferedResults;
 
 /// SQL output that is ready to be written to stdout and stderr.
@@ -35,26 +35,21 @@ pub enum SqlResultWriter {
 }
 
 impl SqlResultWriter {
-    /// Creates the writer for `format`. `width` is the width of the terminal, if stdout is one.
+    /// Creates the writer for `format`. `-o wide` ignores the maximum width of tables.
     #[must_use]
-    pub fn new(
-        format: OutputFormat,
-        pod: &str,
-        width: Option<u16>,
-        has_headers: bool,
-        use_colour: bool,
-    ) -> Self {
+    pub fn new(format: OutputFormat, pod: &str, table_options: ResultTableOptions) -> Self {
         let document = |syntax| Self::Document(SqlDocumentWriter::new(syntax, pod));
         match format {
             OutputFormat::Json => document(DocumentSyntax::Json),
             OutputFormat::Yaml => document(DocumentSyntax::Yaml),
             OutputFormat::Jsonl => document(DocumentSyntax::JsonLines),
-            OutputFormat::Wide => Self::Table(ResultTable::new(None, has_headers, use_colour)),
-            OutputFormat::Table | OutputFormat::Name => Self::Table(ResultTable::new(
-                width.map(usize::from),
-                has_headers,
-                use_colour,
-            )),
+            OutputFormat::Wide => Self::Table(ResultTable::new(ResultTableOptions {
+                max_width: None,
+                ..table_options
+            })),
+            OutputFormat::Table | OutputFormat::Name => {
+                Self::Table(ResultTable::new(table_options))
+            }
         }
     }
 

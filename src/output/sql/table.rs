@@ -16,11 +16,17 @@ const MAX_BUFFERED_ROWS: usize = 200;
 const MAX_BUFFERED_BYTES: usize = 256 << 10;
 const COLUMN_GAP: &str = "  ";
 
-pub struct ResultTable {
+/// How result sets are laid out as tables.
+#[derive(Clone, Copy, Debug)]
+pub struct ResultTableOptions {
     /// The width of the terminal. `None` if the width is not limited.
-    max_width: Option<usize>,
-    has_headers: bool,
-    use_colour: bool,
+    pub max_width: Option<usize>,
+    pub has_headers: bool,
+    pub use_colour: bool,
+}
+
+pub struct ResultTable {
+    options: ResultTableOptions,
     /// Whether the statement ends in `\G`.
     is_vertical_requested: bool,
     /// Whether this result set is shown one value per line, because that was requested or a table
@@ -38,11 +44,9 @@ pub struct ResultTable {
 
 impl ResultTable {
     #[must_use]
-    pub fn new(max_width: Option<usize>, has_headers: bool, use_colour: bool) -> Self {
+    pub fn new(options: ResultTableOptions) -> Self {
         Self {
-            max_width,
-            has_headers,
-            use_colour,
+            options,
             is_vertical_requested: false,
             is_vertical: false,
             columns: Vec::new(),
@@ -125,7 +129,7 @@ impl ResultTable {
         for warning in &done.warnings {
             let word = TextStyle::Warning.paint(
                 &format!("{}:", warning.level.to_lowercase()),
-                self.use_colour,
+                self.options.use_colour,
             );
             let _ = writeln!(
                 buffer.stderr,
@@ -154,12 +158,15 @@ impl ResultTable {
 
         let table_width =
             widths.iter().sum::<usize>() + COLUMN_GAP.len() * widths.len().saturating_sub(1);
-        self.is_vertical |= self.max_width.is_some_and(|limit| table_width > limit);
+        self.is_vertical |= self
+            .options
+            .max_width
+            .is_some_and(|limit| table_width > limit);
 
         if self.printed_set_count > 0 && self.row_count == 0 {
             buffer.stdout.push('\n');
         }
-        if self.has_headers && !self.is_vertical {
+        if self.options.has_headers && !self.is_vertical {
             let names: Vec<String> = self
                 .columns
                 .iter()
@@ -168,7 +175,7 @@ impl ResultTable {
             let line = format_table_line(names.iter().map(String::as_str), &widths);
             buffer
                 .stdout
-                .push_str(&TextStyle::Heading.paint(&line, self.use_colour));
+                .push_str(&TextStyle::Heading.paint(&line, self.options.use_colour));
             buffer.stdout.push('\n');
         }
 
@@ -189,7 +196,9 @@ impl ResultTable {
             } else {
                 TextStyle::Plain
             };
-            buffer.stdout.push_str(&label.paint(&text, self.use_colour));
+            buffer
+                .stdout
+                .push_str(&label.paint(&text, self.options.use_colour));
             buffer.stdout.extend(std::iter::repeat_n(' ', pad));
         }
 
@@ -198,7 +207,7 @@ impl ResultTable {
 
     fn write_vertical_row(&self, row: &[SqlValue], buffer: &mut SqlOutputBuffer) {
         let stars = "*".repeat(27);
-        if self.has_headers {
+        if self.options.has_headers {
             let _ = writeln!(buffer.stdout, "{stars} {}. row {stars}", self.row_count);
         }
 
@@ -212,7 +221,7 @@ impl ResultTable {
             let name = escape_to_one_line(name);
             let pad = " ".repeat(widest - name.width());
             let text = match value {
-                None => TextStyle::Faint.paint("NULL", self.use_colour),
+                None => TextStyle::Faint.paint("NULL", self.options.use_colour),
                 Some(text) => {
                     quote_null_lookalike(text).unwrap_or_else(|| escape_keeping_lines(text))
                 }
@@ -220,7 +229,7 @@ impl ResultTable {
             let _ = writeln!(
                 buffer.stdout,
                 "{pad}{}: {text}",
-                TextStyle::Heading.paint(&name, self.use_colour)
+                TextStyle::Heading.paint(&name, self.options.use_colour)
             );
         }
     }

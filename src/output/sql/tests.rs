@@ -2,12 +2,21 @@
 
 use serde_json::Value as Json;
 
+use super::table::ResultTableOptions;
 use super::{SqlOutputBuffer, SqlResultWriter};
 use crate::api::sql::client::{SqlDiagnostic, StatementOutcome};
 use crate::cli::global::OutputFormat;
 use crate::failure::{Failure, FailureKind};
 use crate::model::sql::SplitStatement;
 use crate::output::schema;
+
+fn plain_table(width: Option<u16>) -> ResultTableOptions {
+    ResultTableOptions {
+        max_width: width.map(usize::from),
+        has_headers: true,
+        use_colour: false,
+    }
+}
 
 fn some(text: &str) -> Option<String> {
     Some(text.to_owned())
@@ -28,7 +37,7 @@ fn write_sample_results(
     width: Option<u16>,
     failure: Option<&Failure>,
 ) -> SqlOutputBuffer {
-    let mut writer = SqlResultWriter::new(format, "db-0", width, true, false);
+    let mut writer = SqlResultWriter::new(format, "db-0", plain_table(width));
     let mut buffer = SqlOutputBuffer::default();
 
     writer.begin_statement(&statement_from("CALL p('\u{85}\"')", false), &mut buffer);
@@ -132,14 +141,14 @@ fn a_run_without_statements_prints_a_valid_document() {
     let failure = Failure::new(FailureKind::Refused, "no");
     for format in [OutputFormat::Json, OutputFormat::Jsonl] {
         let mut buffer = SqlOutputBuffer::default();
-        SqlResultWriter::new(format, "db-0", None, true, false).finish(Some(&failure), &mut buffer);
+        SqlResultWriter::new(format, "db-0", plain_table(None)).finish(Some(&failure), &mut buffer);
         schema::assert_matches_schema(&buffer.stdout);
     }
 }
 
 #[test]
 fn rows_are_shown_before_the_last_one_has_come() {
-    let mut writer = SqlResultWriter::new(OutputFormat::Table, "db-0", Some(80), true, false);
+    let mut writer = SqlResultWriter::new(OutputFormat::Table, "db-0", plain_table(Some(80)));
     let mut buffer = SqlOutputBuffer::default();
     writer.begin_statement(&statement_from("select a", false), &mut buffer);
     writer.set_columns(vec!["a".into()], &mut buffer);

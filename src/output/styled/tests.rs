@@ -16,7 +16,7 @@ fn render_table(width: u16, has_headers: bool) -> String {
         },
     ];
     let row = |cells: [&str; 3]| cells.map(Span::plain).to_vec();
-    let mut out = StyledText::new(has_headers, Some(width), false);
+    let mut out = StyledText::new(Some(width)).with_headers(has_headers);
     out.push_table(
         &columns,
         &[row(["db-0", "Synced", "a-node"]), row(["db-10", "", "b"])],
@@ -47,7 +47,7 @@ fn a_narrow_terminal_loses_the_dispensable_columns_first() {
 
 #[test]
 fn foreign_text_does_not_drive_the_terminal() {
-    let mut out = StyledText::new(true, Some(80), false);
+    let mut out = StyledText::new(Some(80));
     out.push_wrapped(
         vec![Span::plain("- ")],
         TextStyle::Plain,
@@ -66,7 +66,7 @@ fn a_quoted_command_is_never_broken_across_lines() {
 
 #[test]
 fn long_text_hangs_under_its_start_and_words_stay_whole() {
-    let mut out = StyledText::new(true, Some(30), false);
+    let mut out = StyledText::new(Some(30));
     out.push_wrapped(
         vec![Span::plain("error  ")],
         TextStyle::Plain,

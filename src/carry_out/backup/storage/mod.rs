@@ -197,7 +197,7 @@ impl FileChecksum {
         let compared = backup
             .file
             .verify_size_and_checksum(name, self.size, &self.sha256);
-        compared.map_err(StorageError::UnusableBackup)
+        compared.map_err(|error| StorageError::UnusableBackup(error.to_string()))
     }
 }
 

@@ -7,7 +7,11 @@ fn galera_stateful_set() -> StatefulSet {
 }
 
 /// The bootstrap pod for a template whose database container is `container`.
-fn pod_from_container(set: &StatefulSet, ordinal: u32, container: Value) -> Result<Value, String> {
+fn pod_from_container(
+    set: &StatefulSet,
+    ordinal: u32,
+    container: Value,
+) -> Result<Value, PodTemplateError> {
     let mut container = container;
     container["name"] = json!(set.layout.server_container);
     let template =
@@ -163,6 +167,7 @@ fn an_existing_my_cnf_is_still_included() {
     assert!(
         pod_from_container(&galera_stateful_set(), 0, elsewhere)
             .unwrap_err()
+            .to_string()
             .contains("MYSQL_HOME")
     );
 }
@@ -190,6 +195,7 @@ fn a_server_with_its_own_defaults_file_gets_the_switch_as_an_argument() {
     assert!(
         pod_from_container(&galera_stateful_set(), 0, script)
             .unwrap_err()
+            .to_string()
             .contains("starts sh")
     );
 }

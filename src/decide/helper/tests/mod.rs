@@ -319,7 +319,7 @@ fn recovery_does_not_guess_where_the_data_is() {
         pod_template: &template,
     }
     .volume_helper(Ordinal(0), HelperKind::RecoverPosition, None, None);
-    assert!(result.is_err_and(|why| why.contains("was not found")));
+    assert!(result.is_err_and(|why| why.to_string().contains("was not found")));
 }
 
 #[test]
@@ -364,7 +364,7 @@ fn data_without_a_claim_has_no_helper() {
     }
     .volume_helper(Ordinal(0), HelperKind::Inspect, None, None);
     assert_eq!(
-        refused.unwrap_err(),
+        refused.unwrap_err().to_string(),
         "its data is not on a PVC, so it was deleted with its pod"
     );
 }
@@ -674,9 +674,11 @@ fn a_state_is_written_only_over_what_was_seen_and_can_be_reverted() {
     assert_eq!(confirm_grastate_written(&done.1, &change), Ok(()));
     assert!(
         confirm_grastate_written(&done.1, &change.reversed())
-            .is_err_and(|why| why.contains("now says"))
+            .is_err_and(|why| why.to_string().contains("now says"))
     );
-    assert!(confirm_grastate_written("", &change).is_err_and(|why| why.contains("unknown")));
+    assert!(
+        confirm_grastate_written("", &change).is_err_and(|why| why.to_string().contains("unknown"))
+    );
     assert_eq!(run_write_script(datadir, &change.reversed()).0, Some(0));
     assert_eq!(
         Grastate::parse(&std::fs::read_to_string(&file).unwrap()).ok(),
@@ -685,10 +687,10 @@ fn a_state_is_written_only_over_what_was_seen_and_can_be_reverted() {
 
     std::fs::write(&file, sample_grastate(Some(59), false).to_string()).unwrap();
     let (code, log) = run_write_script(datadir, &change);
-    assert!(
-        confirm_grastate_written(&log, &change)
-            .is_err_and(|why| why.starts_with("it was refused: grastate.dat has changed"))
-    );
+    assert!(confirm_grastate_written(&log, &change).is_err_and(|why| {
+        why.to_string()
+            .starts_with("it was refused: grastate.dat has changed")
+    }));
     assert!(
         code == Some(3)
             && log.contains("has changed since it was checked: uuid")
@@ -731,6 +733,7 @@ fn a_pod_that_admission_changed_is_not_accepted() {
         assert!(
             check_admitted_pod(&helper, &injected)
                 .unwrap_err()
+                .to_string()
                 .contains("istio-proxy")
         );
     }

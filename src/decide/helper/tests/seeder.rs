@@ -55,13 +55,14 @@ fn only_the_final_line_of_the_script_confirms_a_copy() {
 
     let refused = "kubectl-mariadb: listening\nkubectl-mariadb: refused: the copy ended before it was complete\n";
     assert_eq!(
-        confirm_seed_finished(refused),
-        Err("the copy ended before it was complete".to_owned())
+        confirm_seed_finished(refused).unwrap_err().to_string(),
+        "the copy ended before it was complete"
     );
 
     let killed =
         confirm_seed_finished("kubectl-mariadb: listening\nInnoDB: Starting crash recovery\n")
-            .unwrap_err();
+            .unwrap_err()
+            .to_string();
     assert!(
         killed.ends_with("last output: InnoDB: Starting crash recovery"),
         "{killed}"
@@ -69,6 +70,7 @@ fn only_the_final_line_of_the_script_confirms_a_copy() {
     assert!(
         confirm_seed_finished("")
             .unwrap_err()
+            .to_string()
             .ends_with("last output: nothing")
     );
 }

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::super::{HelperBuilder, HelperKind};
 use super::sample_pod_template;
-use crate::decide::helper::server_option::check_option_reached_server;
+use crate::decide::helper::TrialResult;
+use crate::decide::helper::server_option::trial_result_from_log;
 use crate::model::names::Ordinal;
 use crate::model::testing::healthy_galera;
 
@@ -115,9 +116,12 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
 #[test]
 fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
     let refused = "2026-01-02 4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'";
-    assert_eq!(check_option_reached_server(refused), Some(Ok(())));
     assert_eq!(
-        check_option_reached_server(
+        trial_result_from_log(refused),
+        Some(TrialResult::OptionRead)
+    );
+    assert_eq!(
+        trial_result_from_log(
             "starting with --binlog-format=kubectl-mariadb-trial\nwaiting for db-1"
         ),
         None
@@ -127,10 +131,7 @@ fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
         "mysqld (server 10.6.12) starting as process 7 ...",
     ] {
         assert!(
-            check_option_reached_server(started)
-                .unwrap()
-                .unwrap_err()
-                .contains("as process"),
+            matches!(trial_result_from_log(started), Some(TrialResult::OptionNotRead(why)) if why.contains("as process")),
             "{started}"
         );
     }

@@ -11,7 +11,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
-use crate::decide::volumes::logs::BinlogHistory;
+use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
@@ -75,8 +75,10 @@ pub fn uncheckable_volumes_refusal(
     {
         return Ok(None);
     }
-    let Err(why) = BinlogHistory::from_snapshot(snapshot)? else {
-        return Ok(None);
+    let why = match BinlogHistory::from_snapshot(snapshot) {
+        Ok(_) => return Ok(None),
+        Err(IncomparableBinlog::ServerUnknown(why)) => return Err(why),
+        Err(why) => why.to_string(),
     };
 
     let name = &snapshot.target.name;
@@ -135,7 +137,11 @@ pub fn plan_replica_volumes(
         .filter(|ordinal| !memo.recovery.data_directories.contains_key(ordinal))
         .collect();
     if unread.is_empty() {
-        let binlog_history = BinlogHistory::from_snapshot(snapshot)?;
+        let binlog_history = BinlogHistory::from_snapshot(snapshot);
+        if let Err(IncomparableBinlog::ServerUnknown(why)) = binlog_history {
+            return Err(why);
+        }
+
         let results = unchecked_ordinals.iter().map(|ordinal| {
             let files = &memo.recovery.data_directories[ordinal];
             (
@@ -258,7 +264,7 @@ fn check_replica_volume(
     pod: &str,
     uid: &str,
     files: &Disk,
-    binlog_history: &Result<BinlogHistory, String>,
+    binlog_history: &Result<BinlogHistory, IncomparableBinlog>,
     volumes: ExistingVolumePolicy,
 ) -> Result<(), VolumeObjection> {
     let is_reused = volumes == ExistingVolumePolicy::Reuse;
@@ -291,10 +297,12 @@ fn check_replica_volume(
             Err(objection(why.to_owned(), ""))
         }
         StoredData::BinlogShutdown(found) => {
-            let binlog_history = binlog_history.as_ref().map_err(|why| unknown(why))?;
+            let binlog_history = binlog_history
+                .as_ref()
+                .map_err(|why| unknown(&why.to_string()))?;
             let state = binlog_history
                 .final_log_state(pod, &found)
-                .map_err(|why| unknown(&why))?;
+                .map_err(|why| unknown(&why.to_string()))?;
             let lacking: Vec<String> = binlog_history.missing_ranges(state).into_iter().collect();
             if lacking.is_empty() {
                 return Ok(());

@@ -240,11 +240,9 @@ fn why_volumes_cannot_be_checked(snapshot: &Snapshot, scale: &Scale) -> Option<S
         return None;
     }
 
-    match BinlogHistory::from_snapshot(snapshot) {
-        Ok(Ok(_)) => None,
-        Ok(Err(why)) => Some(why),
-        Err(why) => Some(why.to_string()),
-    }
+    BinlogHistory::from_snapshot(snapshot)
+        .err()
+        .map(|why| why.to_string())
 }
 
 /// A note on what the user can do with volumes that cannot be checked, which `scale` and `pvc

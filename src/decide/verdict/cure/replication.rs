@@ -6,8 +6,9 @@ use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::replication::gtids::transactions_lost_by_primary;
 use crate::model::kubernetes::POD_NAME_LABEL;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
+
 use crate::model::topology::{Primary, Topology};
 
 use super::{affected_ordinals, rebuild_commands};
@@ -114,10 +115,6 @@ pub(super) fn replication_repair_commands(
     }
 }
 
-fn responding_server<'a>(context: &VerdictContext<'a>, ordinal: Ordinal) -> Option<&'a Server> {
-    context.member(ordinal)?.server.known().ok()
-}
-
 /// The `switchover` to the present primary, which only makes the other servers its replicas.
 fn attach_replicas_command(context: &VerdictContext, primary: Ordinal) -> NextCommand {
     let name = &context.snapshot.target.name;
@@ -142,7 +139,7 @@ fn writable_primary_command(context: &VerdictContext, primary: Ordinal) -> Optio
             .is_ok_and(|undertaking| undertaking.unfinished_operation.is_none());
 
     let is_replica = |ordinal| {
-        responding_server(context, ordinal)
+        responding_server(context.snapshot, ordinal)
             .is_some_and(|server| server.read_only && !server.channels.is_empty())
     };
     let has_no_rival = context
@@ -165,7 +162,7 @@ fn process_list_command(context: &VerdictContext, replica: Ordinal) -> NextComma
 }
 
 fn start_replica_command(context: &VerdictContext, replica: Ordinal) -> NextCommand {
-    let has_named_channel = responding_server(context, replica).is_some_and(|server| {
+    let has_named_channel = responding_server(context.snapshot, replica).is_some_and(|server| {
         server
             .channels
             .iter()
@@ -201,7 +198,7 @@ fn repoint_service_commands(context: &VerdictContext, primary: Ordinal) -> Vec<N
     };
 
     let selects_replica = Ordinal::from_pod_name(&context.snapshot.target.name, selected)
-        .and_then(|ordinal| responding_server(context, ordinal))
+        .and_then(|ordinal| responding_server(context.snapshot, ordinal))
         .is_some_and(|server| server.read_only && !server.channels.is_empty());
     if has_operator(context) || !selects_replica {
         return Vec::new();

@@ -11,8 +11,6 @@ use crate::model::wsrep::LocalState;
 use super::{responding_members, with_member_evidence};
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// The default of `gcs.fc_limit`, for a server that does not report its own.
-const DEFAULT_FC_LIMIT: u64 = 16;
 /// A send queue with more write sets than this is reported.
 const SEND_QUEUE_THRESHOLD: u64 = 16;
 /// Flow control pauses are reported if they take more than this percentage of the uptime.
@@ -60,11 +58,7 @@ fn check_receive_queue(context: &VerdictContext) -> Option<Finding> {
         "write sets wait to be applied on",
         "wsrep_local_recv_queue (gcs.fc_limit)",
         |galera| {
-            let limit = galera
-                .options
-                .get("gcs.fc_limit")
-                .and_then(|limit| limit.parse().ok())
-                .unwrap_or(DEFAULT_FC_LIMIT);
+            let limit = galera.flow_control_limit();
             let queue = galera.status.recv_queue;
             (galera.status.is_synced() && queue > limit).then(|| format!("{queue} ({limit})"))
         },

@@ -6,7 +6,7 @@ use crate::model::testing::{
 };
 
 fn history_of(snapshot: &Snapshot) -> BinlogHistory {
-    BinlogHistory::from_snapshot(snapshot).unwrap().unwrap()
+    BinlogHistory::from_snapshot(snapshot).unwrap()
 }
 
 fn gtid_state(text: &str) -> GtidState {
@@ -44,8 +44,8 @@ fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
     server_report_mut(&mut snapshot, 0).gtid = gtid_variables("0-10-4000", "0-12-3599");
     assert!(
         BinlogHistory::from_snapshot(&snapshot)
-            .unwrap()
             .unwrap_err()
+            .to_string()
             .contains("does not go back far enough")
     );
     server_report_mut(&mut snapshot, 0).gtid = gtid_variables("0-10-4000", "");
@@ -55,8 +55,8 @@ fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
     };
     assert!(
         BinlogHistory::from_snapshot(&snapshot)
-            .unwrap()
             .unwrap_err()
+            .to_string()
             .contains("db-1 has transactions")
     );
     let id = server_report_mut(&mut snapshot, 0).server_id;
@@ -66,11 +66,14 @@ fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
     server_report_mut(&mut snapshot, 2).gtid =
         gtid_variables(&format!("0-{id}-4001"), &format!("0-{id}-4001"));
     assert!(
-        BinlogHistory::from_snapshot(&snapshot).unwrap().is_ok(),
+        BinlogHistory::from_snapshot(&snapshot).is_ok(),
         "the primary was queried first"
     );
     make_unresponsive(&mut snapshot, 1);
-    assert!(BinlogHistory::from_snapshot(&snapshot).is_err());
+    assert!(matches!(
+        BinlogHistory::from_snapshot(&snapshot),
+        Err(IncomparableBinlog::ServerUnknown(_))
+    ));
 }
 
 #[test]
@@ -92,6 +95,7 @@ fn only_a_log_with_the_present_name_counts() {
     assert!(
         logs.final_log_state("db-3", &found(&["old"]))
             .unwrap_err()
+            .to_string()
             .contains("log to binlog, but the log on this volume is old")
     );
     for ordinal in 0..3 {
@@ -106,12 +110,15 @@ fn only_a_log_with_the_present_name_counts() {
     server_report_mut(&mut snapshot, 1).binlog.basename = Some("/logs/db-1-bin".to_owned());
     assert!(
         BinlogHistory::from_snapshot(&snapshot)
-            .unwrap()
             .unwrap_err()
+            .to_string()
             .contains("outside of its data directory, in /logs")
     );
     server_report_mut(&mut snapshot, 1).binlog.basename = None;
-    assert!(BinlogHistory::from_snapshot(&snapshot).unwrap().is_err());
+    assert!(matches!(
+        BinlogHistory::from_snapshot(&snapshot),
+        Err(IncomparableBinlog::UnknownLocation { .. })
+    ));
 }
 
 #[test]
@@ -120,17 +127,13 @@ fn a_log_in_innodb_cannot_be_compared_with_files() {
     server_report_mut(&mut snapshot, 1).binlog.is_in_innodb = true;
     assert!(
         BinlogHistory::from_snapshot(&snapshot)
-            .unwrap()
             .unwrap_err()
+            .to_string()
             .contains("in InnoDB")
     );
 }
 
 #[test]
 fn one_server_alone_may_have_had_replicas() {
-    assert!(
-        BinlogHistory::from_snapshot(&single_server_snapshot())
-            .unwrap()
-            .is_ok()
-    );
+    assert!(BinlogHistory::from_snapshot(&single_server_snapshot()).is_ok());
 }

@@ -234,7 +234,9 @@ fn replaceable_data_claim(
     ordinal: Ordinal,
     claims: &[&str],
 ) -> Result<String, String> {
-    let claim = snapshot.data_pvc_name(ordinal)?;
+    let claim = snapshot
+        .data_pvc_name(ordinal)
+        .map_err(|error| error.to_string())?;
     let pod = snapshot.pod_name(ordinal);
     if !claims.contains(&claim.as_str()) {
         return Err(format!("{pod} has no PVC {claim} yet"));

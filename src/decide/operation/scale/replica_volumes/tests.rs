@@ -65,7 +65,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         }
     }
 
-    let no_history = Err("the servers do not log what they replicate".to_owned());
+    let no_history = Err(IncomparableBinlog::ReplicatedChangesNotLogged);
     let objection = check_replica_volume(
         "db-3",
         "uid-3",

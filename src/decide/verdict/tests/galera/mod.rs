@@ -11,7 +11,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     fixture, galera_from_statuses, galera_state_mut, healthy_galera, healthy_replication,
     member_files_mut, partitioned_galera, recorded_galera, server_report_mut,
-    single_server_snapshot, split_brain_galera, writable_server, zero_uuid_galera,
+    single_server_snapshot, split_brain_galera, zero_uuid_galera,
 };
 use crate::model::wsrep::{ClusterStatus, LocalState};
 

@@ -427,5 +427,4 @@ fn galera_rules_apply_only_to_galera() {
                 .all(|code| !code.starts_with("MDB2"))
         );
     }
-    let _ = writable_server(0);
 }
