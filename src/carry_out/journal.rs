@@ -14,7 +14,7 @@ use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::journal::{
     FinishedOperation, GIVEN_UP_KEY, Journal, LockHolder, Operation, Outcome, journal_name,
 };
-use crate::decide::operation::lifecycle::task;
+use crate::decide::operation::lifecycle::stored_form;
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::LastBackup;
@@ -274,7 +274,7 @@ impl<'a> JournalHandle<'a> {
         };
 
         let current = serde_json::to_value(&journal.current)
-            .map(|current| task::to_stored_form(current).to_string());
+            .map(|current| stored_form::to_stored_form(current).to_string());
         let mut data = json!({
             "format": FORMAT_VERSION.to_string(),
             "setUid": journal.set_uid,
@@ -511,7 +511,7 @@ fn parse_part<T: DeserializeOwned>(data: &Value, name: &str) -> Result<Option<T>
 }
 
 fn parse_operation(stored: Value) -> Result<Operation, String> {
-    serde_json::from_value(task::from_stored_form(stored))
+    serde_json::from_value(stored_form::from_stored_form(stored))
         .map_err(|problem| parse_error_message(PART_KEYS[0], &problem))
 }
 

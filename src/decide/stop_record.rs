@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::model::fact::Why;
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
@@ -51,6 +52,16 @@ pub struct ClusterStopRecord {
 pub struct BootstrapNode {
     pub ordinal: Ordinal,
     pub state_uuid: Uuid,
+}
+
+impl BootstrapNode {
+    /// The bootstrap node of an operation that knows it from the beginning.
+    ///
+    /// # Errors
+    /// The journal does not name it.
+    pub fn require(stored: Option<Self>) -> Result<Self, Why> {
+        stored.ok_or_else(|| Why::Failed("the journal does not name the bootstrap node".to_owned()))
+    }
 }
 
 /// The contents of a stopped member's `grastate.dat`.

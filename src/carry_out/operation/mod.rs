@@ -375,7 +375,7 @@ impl OperationRunner<'_> {
             self.api,
             self.target,
             depth,
-            operation.memo.bootstrap_node.map(|node| node.ordinal),
+            operation.task.bootstrap_node().map(|node| node.ordinal),
         )
         .await
         {

@@ -70,7 +70,7 @@ async fn give_up_operation(
     }
 
     let bootstrap_node = operation
-        .and_then(|operation| operation.memo.bootstrap_node)
+        .and_then(|operation| operation.task.bootstrap_node())
         .map(|node| node.ordinal);
     let snapshot = until_interrupted(
         context.process.signals,

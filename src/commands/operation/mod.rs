@@ -148,7 +148,7 @@ async fn resume_operation(
         api,
         target,
         context.depth,
-        operation.memo.bootstrap_node.map(|node| node.ordinal),
+        operation.task.bootstrap_node().map(|node| node.ordinal),
     );
     let snapshot = until_interrupted(context.process.signals, Box::pin(checking))
         .await

@@ -63,6 +63,7 @@ use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
 use super::goal::Goal;
+use galera::progress::BootstrapProgress;
 use lifecycle::task::Task;
 use plan::Decision;
 use plan::memo::Memo;
@@ -81,9 +82,17 @@ pub fn decide_operation(
 ) -> Result<Decision, Why> {
     let decision =
         operator_settings::suspend_operator_first(snapshot, memo, task.decide(snapshot, memo)?);
-    Ok(if goal.resumes_operator() {
-        operator_settings::resume_operator_last(snapshot, memo, decision)
-    } else {
-        decision
-    })
+    if !goal.resumes_operator() {
+        return Ok(decision);
+    }
+
+    let is_recovery_before_election = task
+        .bootstrap_progress()
+        .is_some_and(BootstrapProgress::is_recovery_before_election);
+    Ok(operator_settings::resume_operator_last(
+        snapshot,
+        memo,
+        decision,
+        is_recovery_before_election,
+    ))
 }

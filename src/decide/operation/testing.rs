@@ -10,11 +10,12 @@ use crate::model::snapshot::Snapshot;
 use crate::model::testing::noon;
 
 use super::galera::chosen_bootstrap_node;
+use super::galera::progress::{BootstrapChoice, BootstrapProgress};
 use super::lifecycle::intent::Intent;
 use super::lifecycle::journal::Operation;
 use super::lifecycle::task::Task;
 use super::plan::begin_decision::BeginDecision;
-use super::plan::memo::{BootstrapChoice, Memo};
+use super::plan::memo::Memo;
 use super::plan::{Decision, Plan};
 use super::rebuild::GaleraRebuild;
 use super::rebuild::replica::RebuildReplica;
@@ -75,6 +76,25 @@ impl NewOperation {
     task!(scale, Task::Scale, Scale);
     task!(switchover, Task::Switchover, Switchover);
     task!(restoring, Task::InPlaceRestore, InPlaceRestore);
+
+    /// A recovery that has made no progress yet.
+    pub fn recovery(snapshot: &Snapshot) -> Self {
+        Self {
+            goal: Goal::Recover,
+            memo: Memo::new(snapshot),
+            task: Task::Recover(Box::default()),
+        }
+    }
+
+    pub fn bootstrap(&mut self) -> &mut BootstrapProgress {
+        self.task.bootstrap_progress_mut().unwrap()
+    }
+
+    /// Makes this recovery a `galera bootstrap` of the chosen member.
+    pub fn choose(&mut self, choice: BootstrapChoice) {
+        self.goal = Goal::Bootstrap;
+        self.bootstrap().recovery.choice = Some(choice);
+    }
 
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         super::decide_operation(self.goal, &self.task, snapshot, &self.memo)

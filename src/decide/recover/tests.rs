@@ -3,12 +3,9 @@
 use uuid::Uuid;
 
 use crate::decide::election::ElectionOutcome;
-use crate::decide::goal::Goal;
-use crate::decide::operation::decide_operation;
-use crate::decide::operation::galera::recover::RecoverProcedure;
-use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::Decision;
-use crate::decide::operation::plan::memo::{BootstrapChoice, Memo};
+use crate::decide::operation::testing::NewOperation;
 use crate::decide::rules::{galera as rule, kubernetes};
 use crate::decide::verdict::tests::galera::{
     crash_all_members, crash_last_member, make_all_non_primary, make_disconnected,
@@ -536,17 +533,12 @@ fn members_that_wait_for_each_other_are_waited_for_only_for_a_limited_time() {
     // The time limit also applies to an operation that began while their containers happened to
     // have ended.
     let decide_after = |seconds| {
-        let mut memo = Memo::new(&snapshot);
-        memo.recovery.began_at = snapshot
+        let mut recovery = NewOperation::recovery(&snapshot);
+        recovery.bootstrap().recovery.began_at = snapshot
             .taken_at
             .checked_sub(jiff::SignedDuration::from_secs(seconds))
             .ok();
-        decide_operation(
-            Goal::Recover,
-            &Task::Recover(RecoverProcedure),
-            &snapshot,
-            &memo,
-        )
+        recovery.decide_next(&snapshot)
     };
     assert!(
         matches!(decide_after(100), Ok(Decision::Wait { .. })),
@@ -632,13 +624,9 @@ fn a_bootstrap_is_never_the_route_beside_a_server_that_is_or_may_be_primary() {
 /// for the stop are reverted.
 #[test]
 fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
-    let next_steps = |snapshot: &Snapshot, memo: &Memo| match decide_operation(
-        Goal::Recover,
-        &Task::Recover(RecoverProcedure),
-        snapshot,
-        memo,
-    )
-    .unwrap()
+    let next_steps = |snapshot: &Snapshot, recovery: &NewOperation| match recovery
+        .decide_next(snapshot)
+        .unwrap()
     {
         Decision::Proceed(plan) => plan
             .steps
@@ -651,43 +639,37 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
     };
 
     let mut snapshot = healthy_galera();
-    let mut memo = Memo::new(&snapshot);
-    assert_eq!(next_steps(&snapshot, &memo), []);
+    let mut recovery = NewOperation::recovery(&snapshot);
+    assert_eq!(next_steps(&snapshot, &recovery), []);
 
-    memo.expected_ranges
-        .push(memo.original_range.with_replicas(0));
+    let stopped_range = recovery.original_range.with_replicas(0);
+    recovery.expected_ranges.push(stopped_range);
     let mut stopped = snapshot.clone();
     stopped.objects.stateful_set.replicas = 0;
     assert_eq!(
-        next_steps(&stopped, &memo),
+        next_steps(&stopped, &recovery),
         [("let every pod run".to_owned(), true)]
     );
 
-    memo.was_when_scaled_delete = true;
+    recovery.was_when_scaled_delete = true;
     assert_eq!(
-        next_steps(&snapshot, &memo),
+        next_steps(&snapshot, &recovery),
         [("restore whenScaled".to_owned(), true)]
     );
 
-    let mut chosen = memo.clone();
-    chosen.recovery.choice = Some(BootstrapChoice {
+    let mut chosen = recovery.clone();
+    chosen.choose(BootstrapChoice {
         ordinal: Ordinal(2),
         accepted_loss: None,
     });
-    let Decision::Refuse(refusal) = decide_operation(
-        Goal::Bootstrap,
-        &Task::Recover(RecoverProcedure),
-        &snapshot,
-        &chosen,
-    )
-    .unwrap() else {
+    let Decision::Refuse(refusal) = chosen.decide_next(&snapshot).unwrap() else {
         panic!("db-2 did not bootstrap it")
     };
     assert_eq!(refusal.rule.code, "MDB712");
 
     start_sst(&mut snapshot, 2);
     assert_eq!(
-        next_steps(&snapshot, &memo),
+        next_steps(&snapshot, &recovery),
         [("db-2 is joining and receives data".to_owned(), false)]
     );
 }

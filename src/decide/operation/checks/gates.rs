@@ -188,13 +188,8 @@ pub fn pod_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Option<&Po
 /// has not seen the last change.
 pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decision> {
     let set = &snapshot.objects.stateful_set;
-    let current_range = OrdinalRange::from_stateful_set(set);
-    if !memo.expected_ranges.contains(&current_range) {
-        return Some(Decision::Refuse(changed_range_refusal(
-            snapshot,
-            memo,
-            current_range,
-        )));
+    if let Some(refusal) = refuse_changed_range(snapshot, memo, ScalingBack::Suggested) {
+        return Some(Decision::Refuse(refusal));
     }
     if let Some(decision) = operator_settings::check_settings_unchanged(snapshot, memo) {
         return Some(decision);
@@ -220,7 +215,26 @@ pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decisi
     })
 }
 
-fn changed_range_refusal(snapshot: &Snapshot, memo: &Memo, current_range: OrdinalRange) -> Refusal {
+/// Whether a refusal suggests the command that reverts another client's change of `replicas`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ScalingBack {
+    /// The change may have been a mistake.
+    Suggested,
+    /// Servers may have started by now, and may be the running cluster.
+    Unsafe,
+}
+
+/// The refusal if the StatefulSet has a range that this operation neither found nor wrote.
+pub fn refuse_changed_range(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    scaling_back: ScalingBack,
+) -> Option<Refusal> {
+    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    if memo.expected_ranges.contains(&current_range) {
+        return None;
+    }
+
     let written_range = memo
         .expected_ranges
         .last()
@@ -240,18 +254,16 @@ fn changed_range_refusal(snapshot: &Snapshot, memo: &Memo, current_range: Ordina
     )
     .with_evidence([format!("this operation wrote: {}", describe(written_range)), format!("the StatefulSet has now: {}", describe(current_range))]);
 
-    // Suggest the command that reverts the change, in case it was a mistake. Not during a recovery
-    // before the bootstrap: servers may have started by now, and may be the running cluster.
-    let is_before_bootstrap = memo.recovery.belongs_to_recovery() && !memo.has_bootstrapped;
-    let refusal = if current_range.start == written_range.start && !is_before_bootstrap {
-        refusal.suggest_kubectl(&format!(
-            "scale statefulset/{name} --replicas={}",
-            written_range.replicas
-        ))
-    } else {
-        refusal
-    };
-    refusal.suggest_plugin(&format!("operation resume {name}"))
+    let refusal =
+        if current_range.start == written_range.start && scaling_back == ScalingBack::Suggested {
+            refusal.suggest_kubectl(&format!(
+                "scale statefulset/{name} --replicas={}",
+                written_range.replicas
+            ))
+        } else {
+            refusal
+        };
+    Some(refusal.suggest_plugin(&format!("operation resume {name}")))
 }
 
 /// Why Kubernetes would create no new pod for the member: with `OrderedReady`, it creates none

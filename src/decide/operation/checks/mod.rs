@@ -2,7 +2,6 @@
 
 pub mod expected_topology;
 pub mod gates;
-pub mod init_containers;
 pub mod member_volume;
 pub mod operator_primary;
 pub mod preflight;

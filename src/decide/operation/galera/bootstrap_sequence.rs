@@ -27,12 +27,15 @@ use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::ClusterStatus;
 
 use super::hold_traffic::pause_for_data_check_step;
+use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recover::{grastates_at_start, steps_to_read_data_directories};
 use super::single_member::{self, is_single_member};
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::operation::checks::gates::pod_outside_range;
-use crate::decide::operation::checks::init_containers::decide_after_blocked_start;
+use crate::decide::operation::checks::gates::{
+    ScalingBack, check_external_changes, pod_outside_range, refuse_changed_range,
+};
 use crate::decide::operation::checks::member_volume;
+use crate::decide::operation::galera::init_containers::decide_after_blocked_start;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
@@ -45,16 +48,32 @@ fn find_bootstrap_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
     (pod.name == bootstrap_pod_name(&snapshot.target.name, ordinal)).then_some(pod)
 }
 
+/// Like [`check_external_changes`], but a recovery that has started no server yet does not suggest
+/// scaling back.
+pub fn check_changes_during_bootstrap(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+) -> Option<Decision> {
+    if progress.is_recovery_before_bootstrap()
+        && let Some(refusal) = refuse_changed_range(snapshot, memo, ScalingBack::Unsafe)
+    {
+        return Some(Decision::Refuse(refusal));
+    }
+    check_external_changes(snapshot, memo)
+}
+
 /// Decides what to do once the bootstrap node was started, including the cleanup steps. `None`: it
 /// was not started yet.
 pub fn decide_after_bootstrap(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
     Some(
-        decide_until_all_joined(snapshot, memo, bootstrap_node, current_range)?
+        decide_until_all_joined(snapshot, memo, progress, bootstrap_node, current_range)?
             .with_steps_appended(cleanup_steps(snapshot, memo)),
     )
 }
@@ -64,6 +83,7 @@ pub fn decide_after_bootstrap(
 fn decide_until_all_joined(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
@@ -72,7 +92,7 @@ fn decide_until_all_joined(
     }
 
     let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal);
-    if pod.is_none() && start_program_bootstraps(memo) {
+    if pod.is_none() && start_program_bootstraps(progress) {
         return decide_after_joint_start(snapshot, memo, bootstrap_node, current_range);
     }
     if let Some(pod) = pod.filter(|pod| pod.deletion_timestamp.is_some()) {
@@ -81,9 +101,15 @@ fn decide_until_all_joined(
             SHUTDOWN_TIMEOUT,
         ));
     }
-    if let Some(decision) =
-        pod.and_then(|pod| decide_after_blocked_start(snapshot, memo, bootstrap_node.ordinal, pod))
-    {
+    if let Some(decision) = pod.and_then(|pod| {
+        decide_after_blocked_start(
+            snapshot,
+            memo,
+            &progress.recovery,
+            bootstrap_node.ordinal,
+            pod,
+        )
+    }) {
         return Some(decision);
     }
 
@@ -91,6 +117,7 @@ fn decide_until_all_joined(
         return Some(decide_with_bootstrap_pod(
             snapshot,
             memo,
+            progress,
             bootstrap_node,
             current_range,
         ));
@@ -99,6 +126,7 @@ fn decide_until_all_joined(
         return Some(decide_after_primary_lost(
             snapshot,
             memo,
+            progress,
             bootstrap_node,
             current_range,
             pod,
@@ -113,15 +141,17 @@ fn decide_until_all_joined(
             SHUTDOWN_TIMEOUT,
         ));
     }
-    (current_range.replicas > 0)
-        .then(|| decide_without_bootstrap_pod(snapshot, memo, bootstrap_node, current_range, pod))
+    (current_range.replicas > 0).then(|| {
+        decide_without_bootstrap_pod(snapshot, memo, progress, bootstrap_node, current_range, pod)
+    })
 }
 
 /// Whether the trial showed that the pods' start program starts no server until all members have
 /// reported. Such a program chooses the bootstrap node itself, from the state files, which are
 /// written beforehand.
-const fn start_program_bootstraps(memo: &Memo) -> bool {
-    matches!(memo.trial_result, Some(TrialResult::Inconclusive(_))) && !memo.has_bootstrapped
+const fn start_program_bootstraps(progress: &BootstrapProgress) -> bool {
+    matches!(progress.trial_result, Some(TrialResult::Inconclusive(_)))
+        && !progress.has_bootstrapped
 }
 
 /// Decides what to do after all members were started at once. `None`: no member was started yet.
@@ -155,13 +185,13 @@ fn decide_after_joint_start(
 fn decide_without_bootstrap_pod(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
     ended_pod: Option<&Pod>,
 ) -> Decision {
-    let limit = if current_range
-        == joiner_range(memo, bootstrap_node, max_joiner_count(memo, bootstrap_node))
-    {
+    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.borrowed_host);
+    let limit = if current_range == all_joiners {
         CONVERGENCE_TIMEOUT
     } else {
         JOIN_TIMEOUT
@@ -193,12 +223,17 @@ fn decide_without_bootstrap_pod(
                 .next()
                 .is_some() =>
         {
-            restart_disconnected_joiner(snapshot, memo, current_range)
+            restart_disconnected_joiner(snapshot, progress, current_range)
                 .unwrap_or_else(|| wait_decision(why, limit))
         }
-        Err(_) => {
-            decide_after_primary_lost(snapshot, memo, bootstrap_node, current_range, ended_pod)
-        }
+        Err(_) => decide_after_primary_lost(
+            snapshot,
+            memo,
+            progress,
+            bootstrap_node,
+            current_range,
+            ended_pod,
+        ),
     }
 }
 
@@ -208,11 +243,12 @@ fn decide_without_bootstrap_pod(
 fn decide_after_primary_lost(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
     ended_pod: Option<&Pod>,
 ) -> Decision {
-    if let Some(pod) = ended_pod.filter(|_| memo.has_discarded_election) {
+    if let Some(pod) = ended_pod.filter(|_| progress.has_discarded_election) {
         return Decision::Refuse(repeated_failure_refusal(snapshot, Some(pod)));
     }
 
@@ -233,7 +269,7 @@ fn decide_after_primary_lost(
         }
     }
 
-    if memo.has_discarded_election {
+    if progress.has_discarded_election {
         return Decision::Refuse(repeated_failure_refusal(snapshot, None));
     }
 
@@ -301,45 +337,32 @@ fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
     refusal.suggest_plugin(&format!("operation resume {name}"))
 }
 
-/// The range of the StatefulSet while the bootstrap pod runs: `joiner_count` of the members above
-/// the bootstrap node, or of those below it if there are more of them.
-pub fn joiner_range(memo: &Memo, bootstrap_node: BootstrapNode, joiner_count: u32) -> OrdinalRange {
-    let bootstrap_ordinal = bootstrap_node.ordinal.0;
-    let count_above = members_above_bootstrap_node(memo, bootstrap_node);
-    let lowest = lowest_joiner_ordinal(memo);
-    let start = if count_above >= bootstrap_ordinal.saturating_sub(lowest) {
-        bootstrap_ordinal + 1
-    } else {
-        lowest
+/// The members that join while the bootstrap pod runs: those above the bootstrap node, or those
+/// below it if there are more of them. The member whose host name the bootstrap pod has borrowed
+/// cannot run beside it.
+pub fn all_joiners_range(
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    borrowed_host: Option<Ordinal>,
+) -> OrdinalRange {
+    let original = memo.original_range;
+    let next_ordinal = bootstrap_node.ordinal.0 + 1;
+    let above = OrdinalRange {
+        start: next_ordinal,
+        replicas: (original.start + original.replicas).saturating_sub(next_ordinal),
     };
 
-    OrdinalRange {
-        start,
-        replicas: joiner_count,
+    let lowest = borrowed_host.map_or(original.start, |host| host.0 + 1);
+    let below = OrdinalRange {
+        start: lowest,
+        replicas: bootstrap_node.ordinal.0.saturating_sub(lowest),
+    };
+
+    if above.replicas >= below.replicas {
+        above
+    } else {
+        below
     }
-}
-
-/// The lowest ordinal that can run beside the bootstrap pod. The ordinal whose host name it has
-/// borrowed cannot.
-fn lowest_joiner_ordinal(memo: &Memo) -> u32 {
-    memo.recovery
-        .borrowed_host
-        .map_or(memo.original_range.start, |host| host.0 + 1)
-}
-
-fn members_above_bootstrap_node(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
-    (memo.original_range.start + memo.original_range.replicas)
-        .saturating_sub(bootstrap_node.ordinal.0 + 1)
-}
-
-/// How many members can join while the bootstrap pod runs.
-pub fn max_joiner_count(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
-    members_above_bootstrap_node(memo, bootstrap_node).max(
-        bootstrap_node
-            .ordinal
-            .0
-            .saturating_sub(lowest_joiner_ordinal(memo)),
-    )
 }
 
 /// Describes how the pod's server ended, if it has. Other containers may end at any time, because
@@ -374,6 +397,7 @@ fn delete_ended_pod_step(pod: &Pod, bootstrap_node: BootstrapNode) -> Step {
 fn decide_with_bootstrap_pod(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Decision {
@@ -389,14 +413,20 @@ fn decide_with_bootstrap_pod(
         .chain([bootstrap_node.ordinal])
         .collect();
     match verify_component_allowing_outsiders(snapshot, &members, bootstrap_node.state_uuid) {
-        Err(why) => restart_disconnected_joiner(snapshot, memo, current_range)
+        Err(why) => restart_disconnected_joiner(snapshot, progress, current_range)
             .unwrap_or_else(|| wait_decision(why, JOIN_TIMEOUT)),
-        Ok(()) => match missing_dns_name_reason(snapshot, memo, bootstrap_node, current_range) {
+        Ok(()) => match missing_dns_name_reason(
+            snapshot,
+            &progress.recovery,
+            bootstrap_node,
+            current_range,
+        ) {
             Some(why) => wait_decision(why, JOIN_TIMEOUT),
             None => Decision::Proceed(Plan {
                 steps: steps_to_join_members(
                     snapshot,
                     memo,
+                    progress,
                     bootstrap_node,
                     current_range.replicas,
                 ),
@@ -411,7 +441,7 @@ fn decide_with_bootstrap_pod(
 /// position in its `grastate.dat`.
 fn missing_dns_name_reason(
     snapshot: &Snapshot,
-    memo: &Memo,
+    recovery: &RecoveryProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<String> {
@@ -423,7 +453,7 @@ fn missing_dns_name_reason(
 
     let first_joiner_needs_ready_pod = current_range.replicas == 0
         && !governing_service.publishes_not_ready_addresses
-        && !memo.recovery.holds_traffic;
+        && !recovery.holds_traffic;
     (first_joiner_needs_ready_pod && !pod.is_ready).then(|| {
         format!(
             "{} is not Ready yet, and the next member finds it by its name only then",
@@ -437,16 +467,16 @@ fn missing_dns_name_reason(
 /// node restart required").
 fn restart_disconnected_joiner(
     snapshot: &Snapshot,
-    memo: &Memo,
+    progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
     let is_disconnected = |ordinal: &Ordinal| {
         galera_state_of(snapshot, *ordinal)
             .is_some_and(|galera| galera.status.cluster_status == ClusterStatus::Disconnected)
     };
-    let joiner = current_range
-        .ordinals()
-        .find(|ordinal| is_disconnected(ordinal) && !memo.restarted_joiners.contains(ordinal))?;
+    let joiner = current_range.ordinals().find(|ordinal| {
+        is_disconnected(ordinal) && !progress.restarted_joiners.contains(ordinal)
+    })?;
 
     let pod = snapshot.pod_name(joiner);
     let description =
@@ -531,6 +561,7 @@ fn stop_second_cluster_step(
 pub fn bootstrap_sequence_steps(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Vec<Step> {
@@ -538,11 +569,12 @@ pub fn bootstrap_sequence_steps(
         return single_member::single_member_start_steps(
             snapshot,
             memo,
+            progress,
             bootstrap_node,
             current_range,
         );
     }
-    if start_program_bootstraps(memo) {
+    if start_program_bootstraps(progress) {
         let description = "start all members at once: their start program waits until all have reported, and then bootstraps one of them by itself";
         return vec![
             Step::change_range(
@@ -556,7 +588,8 @@ pub fn bootstrap_sequence_steps(
     }
 
     let bootstrap_member = snapshot.pod_name(bootstrap_node.ordinal);
-    let idle_range = joiner_range(memo, bootstrap_node, 0);
+    let idle_range =
+        all_joiners_range(memo, bootstrap_node, progress.recovery.borrowed_host).with_replicas(0);
     let mut steps = Vec::new();
     if current_range != idle_range {
         let description = format!(
@@ -572,7 +605,7 @@ pub fn bootstrap_sequence_steps(
     }
 
     let pod = bootstrap_pod_name(&snapshot.target.name, bootstrap_node.ordinal);
-    let holds_traffic = memo.recovery.holds_traffic;
+    let holds_traffic = progress.recovery.holds_traffic;
     let clients = if holds_traffic {
         "no Service sends clients to it (--hold-traffic)"
     } else {
@@ -584,11 +617,17 @@ pub fn bootstrap_sequence_steps(
     let action = Action::CreateBootstrapPod {
         ordinal: bootstrap_node.ordinal,
         holds_traffic,
-        borrowed_host: memo.recovery.borrowed_host,
+        borrowed_host: progress.recovery.borrowed_host,
     };
     steps.push(Step::new(format!("found in {pod}"), description, action).into_irreversible());
 
-    steps.extend(steps_to_join_members(snapshot, memo, bootstrap_node, 0));
+    steps.extend(steps_to_join_members(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+        0,
+    ));
     steps
 }
 
@@ -596,6 +635,7 @@ pub fn bootstrap_sequence_steps(
 fn steps_to_join_members(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     joiner_count: u32,
 ) -> Vec<Step> {
@@ -604,21 +644,21 @@ fn steps_to_join_members(
     if joiner_count == 0 {
         steps.extend(pause_for_data_check_step(
             snapshot,
-            memo,
+            &progress.recovery,
             bootstrap_node.ordinal,
         ));
     }
 
-    let ist_members = members_joining_by_ist(snapshot, memo, bootstrap_node);
+    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.borrowed_host);
+    let ist_members = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
     let mut joiner_count = joiner_count;
-    while joiner_count < max_joiner_count(memo, bootstrap_node) {
-        let from = joiner_range(memo, bootstrap_node, joiner_count);
+    while joiner_count < all_joiners.replicas {
+        let from = all_joiners.with_replicas(joiner_count);
         let next = Ordinal(from.start + joiner_count);
         steps.extend(discard_given_up_data(snapshot, memo, next));
-        let later_joiners =
-            joiner_range(memo, bootstrap_node, max_joiner_count(memo, bootstrap_node))
-                .ordinals()
-                .skip_while(|ordinal| *ordinal <= next);
+        let later_joiners = all_joiners
+            .ordinals()
+            .skip_while(|ordinal| *ordinal <= next);
         let parallel_joiners = later_joiners
             .take_while(|ordinal| ist_members.contains(&next) && ist_members.contains(ordinal));
         let pods: Vec<String> = std::iter::once(next)
@@ -639,7 +679,7 @@ fn steps_to_join_members(
                 format!("start {pods}"),
                 description,
                 from,
-                joiner_range(memo, bootstrap_node, joiner_count),
+                all_joiners.with_replicas(joiner_count),
             )
         });
     }
@@ -655,11 +695,7 @@ fn steps_to_join_members(
         },
     ));
 
-    steps.extend(steps_to_full_range(
-        snapshot,
-        memo,
-        joiner_range(memo, bootstrap_node, max_joiner_count(memo, bootstrap_node)),
-    ));
+    steps.extend(steps_to_full_range(snapshot, memo, all_joiners));
     steps
 }
 
@@ -668,13 +704,14 @@ fn steps_to_join_members(
 fn members_joining_by_ist(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
 ) -> BTreeSet<Ordinal> {
-    if memo.recovery.data_directories.is_empty() {
+    if memo.volume_reads.data_directories.is_empty() {
         let has_position = |grastate: &StoppedGrastate| {
             grastate.was_shut_down_gracefully() && grastate.state_uuid == bootstrap_node.state_uuid
         };
-        return memo
+        return progress
             .stopped_grastates
             .iter()
             .filter(|(_, grastate)| has_position(grastate))
@@ -694,7 +731,11 @@ fn members_joining_by_ist(
 /// The steps before the start of a member whose data was given up. A volume that is lost with its
 /// node is replaced, because no pod could ever start on it.
 fn discard_given_up_data(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Vec<Step> {
-    if !memo.recovery.unreadable_directories.contains_key(&ordinal) {
+    if !memo
+        .volume_reads
+        .unreadable_directories
+        .contains_key(&ordinal)
+    {
         return Vec::new();
     }
 
@@ -726,7 +767,7 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
 
     // Use the path that was read for another member: all have the same pod template.
     let known_datadir = memo
-        .recovery
+        .volume_reads
         .data_directories
         .values()
         .next()

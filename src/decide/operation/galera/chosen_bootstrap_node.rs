@@ -1,6 +1,7 @@
 //! `galera bootstrap`: the user chooses the bootstrap node. The state files still show what this
 //! choice loses, and which data cannot be used.
 
+use super::progress::BootstrapChoice;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,6 @@ use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::plan::memo::BootstrapChoice;
 use crate::decide::stop_record::BootstrapNode;
 
 /// The user's options for a recovery.

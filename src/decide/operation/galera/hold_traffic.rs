@@ -9,10 +9,10 @@ use crate::model::kubernetes::Service;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+use super::progress::RecoveryProgress;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::Memo;
 
 /// The refusal of `--hold-traffic` if clients could reach a pod that is not Ready, or if the other
 /// members could not find it.
@@ -64,10 +64,10 @@ pub fn refuse_if_traffic_cannot_be_held(snapshot: &Snapshot) -> Result<Option<Re
 /// The step that pauses the operation for `--hold-traffic`, unless it has paused before.
 pub fn pause_for_data_check_step(
     snapshot: &Snapshot,
-    memo: &Memo,
+    recovery: &RecoveryProgress,
     bootstrap_node: Ordinal,
 ) -> Option<Step> {
-    if !memo.recovery.holds_traffic || memo.recovery.has_paused_for_data_check {
+    if !recovery.holds_traffic || recovery.has_paused_for_data_check {
         return None;
     }
 

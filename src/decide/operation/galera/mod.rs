@@ -1,9 +1,12 @@
 //! Operations that stop, start or recover a whole Galera cluster.
 
+pub mod abort;
 pub mod bootstrap_sequence;
 pub mod chosen_bootstrap_node;
 pub mod hold_traffic;
+pub mod init_containers;
 pub mod outside_members;
+pub mod progress;
 pub mod recover;
 pub mod recovery_obstacles;
 pub mod scaled_to_zero;

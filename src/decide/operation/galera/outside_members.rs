@@ -1,6 +1,7 @@
 //! How `galera recover`, `galera bootstrap` and `start` handle members outside of the StatefulSet:
 //! they read the stopped ones, or refuse with advice on how to continue (safety A11).
 
+use super::progress::{BootstrapProgress, RecoveryProgress};
 use std::collections::BTreeSet;
 
 use crate::decide::data_volume::member_count_on_volumes;
@@ -53,7 +54,11 @@ pub fn record_last_view(snapshot: &Snapshot) -> OutsideRecord {
 }
 
 /// The refusal to stop pods that may still join an outside primary component.
-pub fn refuse_to_stop_pods(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> {
+pub fn refuse_to_stop_pods(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    recovery: &RecoveryProgress,
+) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let other_members = || {
         snapshot.outside_members.other_sets.iter().flat_map(|set| {
@@ -79,13 +84,12 @@ pub fn refuse_to_stop_pods(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> 
     let observed: BTreeSet<String> = other_members()
         .map(|(set, ordinal)| set.snapshot.pod_name(ordinal))
         .collect();
-    let unobserved: Vec<&String> = memo
-        .recovery
+    let unobserved: Vec<&String> = recovery
         .outside_members
         .last_view
         .difference(&observed)
         .collect();
-    if unobserved.is_empty() || memo.recovery.choice.is_some() {
+    if unobserved.is_empty() || recovery.choice.is_some() {
         return None;
     }
 
@@ -108,7 +112,7 @@ pub fn refuse_to_stop_pods(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> 
 
 /// The step that reads the volumes of other StatefulSets. A StatefulSet that has pods is not read,
 /// because its servers may start at any moment.
-pub fn read_outside_volumes_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
+pub fn read_outside_volumes_step(snapshot: &Snapshot, recovery: &RecoveryProgress) -> Option<Step> {
     let mut sets = Vec::new();
     let mut unread_members = Vec::new();
     for set in snapshot
@@ -120,7 +124,7 @@ pub fn read_outside_volumes_step(snapshot: &Snapshot, memo: &Memo) -> Option<Ste
         let ordinals = set.snapshot.members.keys();
         let unread: Vec<String> = ordinals
             .map(|ordinal| set.member_name(*ordinal, &snapshot.target))
-            .filter(|member| !memo.recovery.outside_members.volumes.contains_key(member))
+            .filter(|member| !recovery.outside_members.volumes.contains_key(member))
             .collect();
         if !unread.is_empty() {
             sets.push(set.snapshot.target.clone());
@@ -180,6 +184,7 @@ fn address_advice(name: &str, other: &OtherStatefulSet) -> String {
 pub struct OutsideMembersCheck<'a> {
     snapshot: &'a Snapshot,
     memo: &'a Memo,
+    progress: &'a BootstrapProgress,
     ordinal: Ordinal,
     bootstrap_data: BootstrapData,
     pub assessment: OutsideAssessment,
@@ -189,14 +194,19 @@ impl<'a> OutsideMembersCheck<'a> {
     pub fn new(
         snapshot: &'a Snapshot,
         memo: &'a Memo,
+        progress: &'a BootstrapProgress,
         ordinal: Ordinal,
         bootstrap_data: BootstrapData,
     ) -> Self {
-        let assessment =
-            assess_outside_members(snapshot, &memo.recovery.outside_members, &bootstrap_data);
+        let assessment = assess_outside_members(
+            snapshot,
+            &progress.recovery.outside_members,
+            &bootstrap_data,
+        );
         Self {
             snapshot,
             memo,
+            progress,
             ordinal,
             bootstrap_data,
             assessment,
@@ -428,7 +438,8 @@ impl<'a> OutsideMembersCheck<'a> {
 
     /// Whether the StatefulSet was stopped before this operation, so that an abort starts no pod.
     const fn began_at_zero(&self) -> bool {
-        self.memo.recovery.requested_members.is_some() || self.memo.last_stopped_grastate.is_some()
+        self.progress.recovery.requested_members.is_some()
+            || self.progress.last_stopped_grastate.is_some()
     }
 }
 

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::election::outside::{BootstrapData, OutsideConflict};
@@ -32,27 +33,31 @@ use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
+use super::abort::plan_bootstrap_abort;
 use super::bootstrap_sequence::{
-    bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
-    second_cluster_refusal, steps_to_repeat_election,
+    bootstrap_sequence_steps, check_changes_during_bootstrap, cleanup_steps,
+    decide_after_bootstrap, running_cluster_summary, second_cluster_refusal,
+    steps_to_repeat_election,
 };
 use super::chosen_bootstrap_node::{
     RecoveryRequest, accepts_unreadable_losses, command_to_accept_unreadable,
     refuse_unusable_choice, validate_bootstrap_choice,
 };
 use super::outside_members::OutsideMembersCheck;
+use super::progress::{BootstrapChoice, BootstrapProgress, RecoveryProgress};
 use super::recovery_obstacles::recovery_obstacle;
 use super::single_member::is_single_member;
 use super::{hold_traffic, outside_members, scaled_to_zero, trial_start};
 use crate::decide::goal::Goal;
-use crate::decide::operation::checks::gates::{check_external_changes, should_delete_pod};
-use crate::decide::operation::checks::init_containers;
+use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::galera::init_containers;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::memo::{BootstrapChoice, Memo, RecoveryProgress};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::memo::{Memo, VolumeReads};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
@@ -60,7 +65,7 @@ pub fn begin_recovery(
     request: &RecoveryRequest,
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
-) -> Result<BeginDecision<()>, Why> {
+) -> Result<BeginDecision<RecoverProcedure>, Why> {
     if request.holds_traffic
         && let Some(refusal) = hold_traffic::refuse_if_traffic_cannot_be_held(snapshot)?
     {
@@ -74,19 +79,20 @@ pub fn begin_recovery(
         Some(decision)
             if !(request.holds_traffic && matches!(decision, BeginDecision::Wait { .. })) =>
         {
-            decision
+            decision.map(|()| RecoveryProgress {
+                began_at: Some(snapshot.taken_at),
+                ..RecoveryProgress::default()
+            })
         }
         _ => begin_own_recovery(request, snapshot, stop_record)?,
     };
 
-    let with_hold_traffic = |memo: Memo| Memo {
-        recovery: RecoveryProgress {
+    Ok(decision.map(|recovery| {
+        RecoverProcedure::new(RecoveryProgress {
             holds_traffic: request.holds_traffic,
-            ..memo.recovery
-        },
-        ..memo
-    };
-    Ok(decision.map_memo(with_hold_traffic))
+            ..recovery
+        })
+    }))
 }
 
 /// Begins a recovery that the plugin carries out itself, as opposed to one left to
@@ -95,7 +101,7 @@ fn begin_own_recovery(
     request: &RecoveryRequest,
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
-) -> Result<BeginDecision<()>, Why> {
+) -> Result<BeginDecision<RecoveryProgress>, Why> {
     if let Some(decision) =
         scaled_to_zero::begin_recovery_from_zero(request, snapshot, stop_record)?
     {
@@ -119,14 +125,11 @@ fn begin_own_recovery(
                 outside_members: outside_members::record_last_view(snapshot),
                 ..RecoveryProgress::default()
             };
-            let memo = Memo {
-                recovery,
-                ..Memo::new(snapshot)
-            };
+            let memo = Memo::new(snapshot);
             // With an obstacle, the command only waits: members elsewhere may restore the quorum.
             let after_limit = bootstrap_after_timeout
-                .filter(|_| recovery_obstacle(snapshot, &memo).is_none())
-                .map(|_| (Box::new(memo), ()));
+                .filter(|_| recovery_obstacle(snapshot, &memo, &recovery).is_none())
+                .map(|_| (Box::new(memo), recovery));
             BeginDecision::Wait {
                 why: reason,
                 limit: timeout,
@@ -143,45 +146,37 @@ fn begin_own_recovery(
                 outside_members: outside_members::record_last_view(snapshot),
                 ..RecoveryProgress::default()
             };
-            let memo = Memo {
-                recovery,
-                ..Memo::new(snapshot)
-            };
-            match refusal.or_else(|| recovery_obstacle(snapshot, &memo)) {
+            let memo = Memo::new(snapshot);
+            match refusal.or_else(|| recovery_obstacle(snapshot, &memo, &recovery)) {
                 Some(refusal) => BeginDecision::Refuse(refusal),
-                None => BeginDecision::from_snapshot(snapshot, ()).map_memo(|_| memo),
+                None => BeginDecision::Begin(Box::new(memo), recovery),
             }
         }
         other => BeginDecision::Refuse(no_recovery_refusal(snapshot, &other)),
     })
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecoverProcedure;
+/// What the journal stores about a recovery.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RecoverProcedure {
+    pub progress: BootstrapProgress,
+}
+
+impl RecoverProcedure {
+    #[must_use]
+    pub fn new(recovery: RecoveryProgress) -> Self {
+        let progress = BootstrapProgress {
+            recovery,
+            ..BootstrapProgress::default()
+        };
+        Self { progress }
+    }
+}
 
 impl Procedure for RecoverProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        if let Some(step_id) = &memo.second_cluster_step {
-            return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
-        }
-        if let Some(decision) = check_external_changes(snapshot, memo) {
-            return Ok(decision);
-        }
-
-        let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-        let Some(bootstrap_node) = memo.bootstrap_node else {
-            return decide_before_election(snapshot, memo, current_range);
-        };
-        Ok(
-            match decide_after_bootstrap(snapshot, memo, bootstrap_node, current_range) {
-                Some(decision) => decision,
-                None if memo.has_bootstrapped => Decision::Proceed(Plan {
-                    steps: steps_to_repeat_election(memo, None),
-                    ..Plan::default()
-                }),
-                None => decide_after_election(snapshot, memo, bootstrap_node, current_range),
-            },
-        )
+        decide_recovery(snapshot, memo, &self.progress)
     }
 
     fn completion_summary(
@@ -191,14 +186,75 @@ impl Procedure for RecoverProcedure {
     ) -> OperationSummary {
         running_cluster_summary(snapshot)
     }
+
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        plan_bootstrap_abort(snapshot, memo, &self.progress, started_steps)
+    }
+
+    fn target_ordinal(&self) -> Option<Ordinal> {
+        self.progress
+            .recovery
+            .choice
+            .as_ref()
+            .map(|choice| choice.ordinal)
+    }
+
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        self.progress.record_step_start(step);
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
+        self.progress.record_result(action, results, is_aborting);
+    }
+
+    fn forget_failures(&mut self) {
+        self.progress.forget_failures();
+    }
+}
+
+/// Decides what a recovery does next.
+///
+/// # Errors
+/// A required fact is not known.
+pub fn decide_recovery(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+) -> Result<Decision, Why> {
+    if let Some(step_id) = &memo.second_cluster_step {
+        return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
+    }
+    if let Some(decision) = check_changes_during_bootstrap(snapshot, memo, progress) {
+        return Ok(decision);
+    }
+
+    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let Some(bootstrap_node) = progress.bootstrap_node else {
+        return decide_before_election(snapshot, memo, progress, current_range);
+    };
+    Ok(
+        match decide_after_bootstrap(snapshot, memo, progress, bootstrap_node, current_range) {
+            Some(decision) => decision,
+            None if progress.has_bootstrapped => Decision::Proceed(Plan {
+                steps: steps_to_repeat_election(memo, None),
+                ..Plan::default()
+            }),
+            None => decide_after_election(snapshot, memo, progress, bootstrap_node, current_range),
+        },
+    )
 }
 
 fn run_election(snapshot: &Snapshot, memo: &Memo) -> Election {
     elect_from_files(
         snapshot,
-        &memo.recovery.data_directories,
-        &memo.recovery.unreadable_directories,
-        &memo.recovery.recovered_positions,
+        &memo.volume_reads.data_directories,
+        &memo.volume_reads.unreadable_directories,
+        &memo.volume_reads.recovered_positions,
     )
 }
 
@@ -207,23 +263,20 @@ fn run_election(snapshot: &Snapshot, memo: &Memo) -> Election {
 fn check_outside_members<'a>(
     snapshot: &'a Snapshot,
     memo: &'a Memo,
+    progress: &'a BootstrapProgress,
     ordinal: Ordinal,
     election: &Election,
 ) -> Option<OutsideMembersCheck<'a>> {
-    let RecoveryProgress {
-        data_directories,
-        requested_members,
-        ..
-    } = &memo.recovery;
     let bootstrap_data = BootstrapData::from_candidate(
         ordinal,
         election,
-        data_directories,
-        requested_members.is_some(),
+        &memo.volume_reads.data_directories,
+        progress.recovery.requested_members.is_some(),
     )?;
     Some(OutsideMembersCheck::new(
         snapshot,
         memo,
+        progress,
         ordinal,
         bootstrap_data,
     ))
@@ -234,32 +287,43 @@ fn check_outside_members<'a>(
 fn decide_after_election(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Decision {
     let election = run_election(snapshot, memo);
-    let read_step = outside_members::read_outside_volumes_step(snapshot, memo);
+    let read_step = outside_members::read_outside_volumes_step(snapshot, &progress.recovery);
 
-    let refusal = check_outside_members(snapshot, memo, bootstrap_node.ordinal, &election)
-        .and_then(|check| {
-            if memo.recovery.choice.is_some() || read_step.is_some() {
-                check.refuse_second_component()
-            } else {
-                check.refuse_any_conflict()
-            }
-        });
+    let refusal =
+        check_outside_members(snapshot, memo, progress, bootstrap_node.ordinal, &election)
+            .and_then(|check| {
+                if progress.recovery.choice.is_some() || read_step.is_some() {
+                    check.refuse_second_component()
+                } else {
+                    check.refuse_any_conflict()
+                }
+            });
     if let Some(refusal) = refusal {
         return Decision::Refuse(refusal);
     }
 
-    if let Some(decision) =
-        init_containers::decide_after_trial_start(snapshot, memo, bootstrap_node.ordinal)
-    {
+    if let Some(decision) = init_containers::decide_after_trial_start(
+        snapshot,
+        memo,
+        &progress.recovery,
+        bootstrap_node.ordinal,
+    ) {
         return decision;
     }
 
-    let remaining_steps =
-        steps_after_election(snapshot, memo, bootstrap_node, current_range, &election);
+    let remaining_steps = steps_after_election(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+        current_range,
+        &election,
+    );
     Decision::Proceed(Plan {
         steps: read_step.into_iter().chain(remaining_steps).collect(),
         ..Plan::default()
@@ -273,7 +337,7 @@ pub fn grastates_at_start(
     memo: &Memo,
     bootstrap_node: BootstrapNode,
 ) -> BTreeMap<Ordinal, Grastate> {
-    let files = &memo.recovery.data_directories;
+    let files = &memo.volume_reads.data_directories;
     let mut changes =
         plan_grastate_changes(bootstrap_node.ordinal, &run_election(snapshot, memo), files);
     let planned_state = |(ordinal, disk): (&Ordinal, &Disk)| {
@@ -290,6 +354,7 @@ pub fn grastates_at_start(
 fn decide_before_election(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Result<Decision, Why> {
     if GaleraComponents::from_snapshot(snapshot)
@@ -297,11 +362,20 @@ fn decide_before_election(
         .next()
         .is_some()
     {
-        return Ok(decide_after_primary_returned(snapshot, memo, current_range));
+        return Ok(decide_after_primary_returned(
+            snapshot,
+            memo,
+            &progress.recovery,
+            current_range,
+        ));
     }
-    if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?
-        .or_else(|| trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Recover))
-    {
+    if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
+        trial_start::refuse_after_failed_trial(
+            snapshot,
+            progress.trial_result.as_ref(),
+            Goal::Recover,
+        )
+    }) {
         return Ok(Decision::Refuse(refusal));
     }
 
@@ -315,7 +389,7 @@ fn decide_before_election(
                 bootstrap_after_timeout: Some(running_members),
                 timeout,
                 ..
-            } if has_waited_for_quorum(snapshot, memo, timeout) => {
+            } if has_waited_for_quorum(snapshot, &progress.recovery, timeout) => {
                 notes.extend(non_primary_stop_note(snapshot, &running_members));
             }
             // Allow twice the time that the members get to find each other, so that the recovery
@@ -358,11 +432,14 @@ fn decide_before_election(
         ));
     }
 
-    let mut steps = steps_before_election(snapshot, memo, current_range);
-    steps.extend(outside_members::read_outside_volumes_step(snapshot, memo));
+    let mut steps = steps_before_election(snapshot, memo, progress, current_range);
+    steps.extend(outside_members::read_outside_volumes_step(
+        snapshot,
+        &progress.recovery,
+    ));
     if !steps.is_empty() {
         let name = &snapshot.target.name;
-        notes.push(match &memo.recovery.choice {
+        notes.push(match &progress.recovery.choice {
             None => format!(
                 "Then the command shows which member of {name} it would bootstrap, and asks again. Until then \
                  `kubectl mariadb operation abort {name}` restores the previous state."
@@ -380,7 +457,7 @@ fn decide_before_election(
         }));
     }
 
-    if let Some(refusal) = recovery_obstacle(snapshot, memo) {
+    if let Some(refusal) = recovery_obstacle(snapshot, memo, &progress.recovery) {
         return Ok(Decision::Refuse(refusal.suggest_plugin(&format!(
             "operation abort {}",
             snapshot.target.name
@@ -390,9 +467,15 @@ fn decide_before_election(
         return Ok(wait);
     }
 
-    match &memo.recovery.choice {
-        Some(choice) => Ok(plan_chosen_member(snapshot, memo, choice, current_range)),
-        None => plan_elected_member(snapshot, memo, current_range),
+    match &progress.recovery.choice {
+        Some(choice) => Ok(plan_chosen_member(
+            snapshot,
+            memo,
+            progress,
+            choice,
+            current_range,
+        )),
+        None => plan_elected_member(snapshot, memo, progress, current_range),
     }
 }
 
@@ -400,11 +483,12 @@ fn decide_before_election(
 fn plan_chosen_member(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     choice: &BootstrapChoice,
     current_range: OrdinalRange,
 ) -> Decision {
     let election = run_election(snapshot, memo);
-    let outside = check_outside_members(snapshot, memo, choice.ordinal, &election);
+    let outside = check_outside_members(snapshot, memo, progress, choice.ordinal, &election);
     if let Some(refusal) = outside
         .as_ref()
         .and_then(OutsideMembersCheck::refuse_second_component)
@@ -416,7 +500,7 @@ fn plan_chosen_member(
         .as_ref()
         .map(OutsideMembersCheck::losses)
         .unwrap_or_default();
-    let members = memo.recovery.requested_members;
+    let members = progress.recovery.requested_members;
     let (bootstrap_node, loss) =
         match validate_bootstrap_choice(snapshot, choice, members, &election, &outside_losses) {
             Ok(chosen) => chosen,
@@ -432,6 +516,7 @@ fn plan_chosen_member(
     steps.extend(steps_after_election(
         snapshot,
         memo,
+        progress,
         bootstrap_node,
         current_range,
         &election,
@@ -451,6 +536,7 @@ fn plan_chosen_member(
 fn plan_elected_member(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Result<Decision, Why> {
     let election = run_election(snapshot, memo);
@@ -458,7 +544,10 @@ fn plan_elected_member(
         ElectionOutcome::Elected { ordinal, .. } => *ordinal,
         ElectionOutcome::Refused(reasons) => {
             return Ok(Decision::Refuse(no_election_refusal(
-                snapshot, memo, &election, reasons,
+                snapshot,
+                &progress.recovery,
+                &election,
+                reasons,
             )));
         }
         ElectionOutcome::NotNeeded { .. } => {
@@ -469,9 +558,9 @@ fn plan_elected_member(
     };
 
     let position = election.candidates[&ordinal].electable_position();
-    let Some((position, outside)) =
-        position.zip(check_outside_members(snapshot, memo, ordinal, &election))
-    else {
+    let Some((position, outside)) = position.zip(check_outside_members(
+        snapshot, memo, progress, ordinal, &election,
+    )) else {
         return Err(Why::Failed("the elected member has no position".to_owned()));
     };
     if let Some(refusal) = outside.refuse_any_conflict() {
@@ -499,6 +588,7 @@ fn plan_elected_member(
     steps.extend(steps_after_election(
         snapshot,
         memo,
+        progress,
         bootstrap_node,
         current_range,
         &election,
@@ -532,9 +622,10 @@ fn elect_step(snapshot: &Snapshot, bootstrap_node: BootstrapNode, description: S
 fn decide_after_primary_returned(
     snapshot: &Snapshot,
     memo: &Memo,
+    recovery: &RecoveryProgress,
     current_range: OrdinalRange,
 ) -> Decision {
-    if current_range.replicas == 0 && memo.recovery.requested_members.is_some() {
+    if current_range.replicas == 0 && recovery.requested_members.is_some() {
         // Another client has started the server. This operation began without any server running,
         // and that one may lack data.
         return Decision::Refuse(no_recovery_refusal(snapshot, &RecoveryRoute::NotNeeded));
@@ -569,7 +660,7 @@ fn decide_after_primary_returned(
     match route {
         // The chosen member was not bootstrapped, and its rows may be missing, so the operation is
         // not complete.
-        RecoveryRoute::NotNeeded | RecoveryRoute::Wait { .. } if memo.recovery.choice.is_some() => {
+        RecoveryRoute::NotNeeded | RecoveryRoute::Wait { .. } if recovery.choice.is_some() => {
             Decision::Refuse(no_recovery_refusal(snapshot, &RecoveryRoute::NotNeeded))
         }
         RecoveryRoute::NotNeeded => match cleanup_steps(snapshot, memo) {
@@ -596,12 +687,15 @@ fn decide_after_primary_returned(
 }
 
 /// Whether the members have had enough time to find each other again.
-fn has_waited_for_quorum(snapshot: &Snapshot, memo: &Memo, limit: Duration) -> bool {
-    let elapsed = memo
-        .recovery
+fn has_waited_for_quorum(
+    snapshot: &Snapshot,
+    recovery: &RecoveryProgress,
+    limit: Duration,
+) -> bool {
+    let elapsed = recovery
         .began_at
         .and_then(|began| Duration::try_from(snapshot.taken_at.duration_since(began)).ok());
-    memo.recovery.has_waited_for_quorum || elapsed.is_some_and(|elapsed| elapsed >= limit)
+    recovery.has_waited_for_quorum || elapsed.is_some_and(|elapsed| elapsed >= limit)
 }
 
 /// The note about servers that still run without quorum, and will be stopped too.
@@ -626,14 +720,16 @@ fn non_primary_stop_note(
 fn steps_before_election(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Vec<Step> {
     let set = &snapshot.objects.stateful_set;
     let mut steps = Vec::new();
     // mariadb-operator bootstraps its clusters itself.
-    if !is_single_member(memo)
+    if progress.trial_result.is_none()
+        && !is_single_member(memo)
         && !manager::manager_bootstraps(snapshot)
-        && memo.recovery.data_directories.is_empty()
+        && memo.volume_reads.data_directories.is_empty()
     {
         let first = Ordinal(memo.original_range.start);
         steps.extend(trial_start::trial_step_if_required(
@@ -675,12 +771,11 @@ fn steps_before_election(
         ));
     }
 
-    let RecoveryProgress {
+    let VolumeReads {
         data_directories,
         unreadable_directories: unreadable,
-        choice,
         ..
-    } = &memo.recovery;
+    } = &memo.volume_reads;
     let was_read_attempted = |ordinal: &Ordinal| {
         data_directories.contains_key(ordinal) || unreadable.contains_key(ordinal)
     };
@@ -703,7 +798,9 @@ fn steps_before_election(
     // Position recovery writes, so it runs only after every member was read or its loss was
     // accepted (safety A4).
     let may_recover_positions = election.are_all_files_read()
-        || choice
+        || progress
+            .recovery
+            .choice
             .as_ref()
             .is_some_and(|choice| accepts_unreadable_losses(snapshot, choice, &election));
     if !datadirs.is_empty() && may_recover_positions {
@@ -751,6 +848,7 @@ pub fn steps_to_read_data_directories(ordinals: Vec<Ordinal>) -> [Step; 2] {
 fn steps_after_election(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
     election: &Election,
@@ -758,6 +856,7 @@ fn steps_after_election(
     let mut steps = Vec::from_iter(trial_start::trial_step_for_elected(
         snapshot,
         memo,
+        progress,
         bootstrap_node.ordinal,
     ));
 
@@ -769,12 +868,12 @@ fn steps_after_election(
             < bootstrap_position.map(|at| at.seqno)
     };
     let isolated_members = bootstrap_position
-        .map(|at| possibly_diverged_members(at, election, &memo.recovery.data_directories))
+        .map(|at| possibly_diverged_members(at, election, &memo.volume_reads.data_directories))
         .unwrap_or_default();
     let mut grastate_changes: Vec<_> = plan_grastate_changes(
         bootstrap_node.ordinal,
         election,
-        &memo.recovery.data_directories,
+        &memo.volume_reads.data_directories,
     )
     .into_iter()
     .collect();
@@ -813,7 +912,7 @@ fn steps_after_election(
             )
         };
 
-        let datadir = memo.recovery.data_directories[&ordinal].datadir.clone();
+        let datadir = memo.volume_reads.data_directories[&ordinal].datadir.clone();
         let undo_action = Some(Action::WriteGrastate {
             ordinal,
             datadir: datadir.clone(),
@@ -837,6 +936,7 @@ fn steps_after_election(
     steps.extend(bootstrap_sequence_steps(
         snapshot,
         memo,
+        progress,
         bootstrap_node,
         current_range,
     ));
@@ -898,12 +998,12 @@ fn ran_without_galera(election: &Election) -> bool {
 /// The refusal that explains why no member can be elected.
 fn no_election_refusal(
     snapshot: &Snapshot,
-    memo: &Memo,
+    recovery: &RecoveryProgress,
     election: &Election,
     reasons: &[NoElectionReason],
 ) -> Refusal {
     let name = &snapshot.target.name;
-    if let Some(members) = memo.recovery.requested_members
+    if let Some(members) = recovery.requested_members
         && ran_without_galera(election)
     {
         let summary = format!(
@@ -996,7 +1096,7 @@ fn no_election_refusal(
 
     // For a StatefulSet that is scaled to 0, this refusal ends the operation, so it has to be
     // started again.
-    let members = memo.recovery.requested_members;
+    let members = recovery.requested_members;
     if let Some(members) = members {
         refusal = refusal.suggest_plugin(&format!("galera recover {name} --replicas {members}"));
     }

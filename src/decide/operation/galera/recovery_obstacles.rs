@@ -10,17 +10,22 @@ use crate::model::snapshot::Snapshot;
 use crate::model::version::{Version, version_from_image_tag};
 
 use super::outside_members::refuse_to_stop_pods;
+use super::progress::RecoveryProgress;
 use crate::decide::operation::plan::memo::Memo;
 
 /// The refusal of a recovery, based on the servers that respond and the data directories that were
 /// read.
-pub fn recovery_obstacle(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> {
+pub fn recovery_obstacle(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    recovery: &RecoveryProgress,
+) -> Option<Refusal> {
     let files: BTreeMap<Ordinal, &Disk> = snapshot
         .members
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?)))
         .chain(
-            memo.recovery
+            memo.volume_reads
                 .data_directories
                 .iter()
                 .map(|(ordinal, disk)| (*ordinal, disk)),
@@ -29,7 +34,7 @@ pub fn recovery_obstacle(snapshot: &Snapshot, memo: &Memo) -> Option<Refusal> {
 
     refuse_older_image(snapshot, memo, &files).or_else(|| {
         let has_pods = snapshot.objects.stateful_set.replicas > 0;
-        refuse_to_stop_pods(snapshot, memo).filter(|_| has_pods)
+        refuse_to_stop_pods(snapshot, memo, recovery).filter(|_| has_pods)
     })
 }
 

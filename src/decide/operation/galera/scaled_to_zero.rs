@@ -13,10 +13,11 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::chosen_bootstrap_node::{RecoveryRequest, foreign_pod_refusal};
+use super::progress::RecoveryProgress;
 use crate::decide::manager;
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::memo::Memo;
 use crate::decide::stop_record::ClusterStopRecord;
 
 /// Decides how the recovery of a StatefulSet at 0 replicas begins. `None`: `replicas` shows the
@@ -28,7 +29,7 @@ pub fn begin_recovery_from_zero(
     request: &RecoveryRequest,
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
-) -> Result<Option<BeginDecision<()>>, Why> {
+) -> Result<Option<BeginDecision<RecoveryProgress>>, Why> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let operator_members = manager::declared_members(snapshot);
     let Some(members) = request.requested_members else {
@@ -90,11 +91,10 @@ pub fn begin_recovery_from_zero(
         began_at: Some(snapshot.taken_at),
         ..RecoveryProgress::default()
     };
-    Ok(Some(BeginDecision::from_snapshot(snapshot, ()).map_memo(
-        |memo| {
+    Ok(Some(
+        BeginDecision::from_snapshot(snapshot, recovery).map_memo(|memo| {
             let memo = Memo {
                 original_range,
-                recovery,
                 ..memo
             };
             // The files will change, so `start` would refuse the record of the stop. This recovery
@@ -108,14 +108,14 @@ pub fn begin_recovery_from_zero(
                 },
                 None => memo,
             }
-        },
-    )))
+        }),
+    ))
 }
 
 /// Waits or refuses if pods still exist. The controller stops them one by one, and under
 /// `OrderedReady` it waits at the first pod that is not Ready. The remaining servers may then be
 /// the running cluster.
-fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<()>> {
+fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryProgress>> {
     let pods: Vec<&Pod> = snapshot
         .members
         .values()

@@ -2,6 +2,7 @@
 //! the volume back to the StatefulSet, and no bootstrap pod is required: with a `gvwstate.dat` that
 //! names only itself, the member forms the primary component at an ordinary start (`pc.recovery`).
 
+use super::progress::BootstrapProgress;
 use std::collections::BTreeSet;
 
 use crate::decide::component::verify_component_allowing_outsiders;
@@ -58,19 +59,20 @@ pub fn decide_after_single_start(
 pub fn single_member_start_steps(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Vec<Step> {
     let pod = snapshot.pod_name(bootstrap_node.ordinal);
     let mut steps = Vec::new();
 
-    if !memo.has_written_gvwstate {
+    if !progress.has_written_gvwstate {
         let description = format!(
             "write a gvwstate.dat that names only {pod}, so that it forms the primary component alone"
         );
         let action = Action::WriteGvwstate {
             bootstrap_node,
-            datadir: datadir_path(snapshot, memo, bootstrap_node.ordinal),
+            datadir: datadir_path(snapshot, memo, progress, bootstrap_node.ordinal),
         };
         steps.push(Step::new(
             format!("write gvwstate.dat of {pod}"),
@@ -93,14 +95,20 @@ pub fn single_member_start_steps(
 }
 
 /// The path of the data directory that was read, or else the first mount path.
-fn datadir_path(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> String {
+fn datadir_path(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    ordinal: Ordinal,
+) -> String {
     let from_recovery = memo
-        .recovery
+        .volume_reads
         .data_directories
         .get(&ordinal)
         .map(|disk| disk.datadir.clone());
     let from_grastate = || {
-        memo.stopped_grastates
+        progress
+            .stopped_grastates
             .get(&ordinal)
             .and_then(|grastate| grastate.datadir.clone())
     };

@@ -1,5 +1,6 @@
 //! `start` after a planned stop: bootstraps exactly the member that stopped last.
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::data_volume::member_count_on_volumes;
@@ -10,26 +11,29 @@ use crate::model::fact::Why;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
+use super::abort::plan_bootstrap_abort;
 use super::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
     second_cluster_refusal, steps_to_repeat_election,
 };
 use super::outside_members::OutsideMembersCheck;
+use super::progress::BootstrapProgress;
 use super::single_member::is_single_member;
 use super::{outside_members, trial_start};
 use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::check_external_changes;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord, StoppedGrastate};
 
 pub fn begin_start(
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
-) -> Result<BeginDecision<()>, Why> {
+) -> Result<BeginDecision<StartProcedure>, Why> {
     let name = &snapshot.target.name;
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let Some(stop_record) = stop_record else {
@@ -67,23 +71,24 @@ pub fn begin_start(
         )));
     }
 
-    let mut other_grastates = stop_record.grastates.clone();
-    other_grastates.remove(&stop_record.last_stopped);
+    // The state files of the other members show whether they can join at the same time. Those of
+    // the bootstrap node are read again.
+    let mut stopped_grastates = stop_record.grastates.clone();
+    let last_stopped_grastate = stopped_grastates.remove(&stop_record.last_stopped);
+    let progress = BootstrapProgress {
+        bootstrap_node: Some(BootstrapNode {
+            ordinal: stop_record.last_stopped,
+            state_uuid: stop_record.state_uuid,
+        }),
+        stopped_grastates,
+        last_stopped_grastate,
+        ..BootstrapProgress::default()
+    };
+
     Ok(
-        BeginDecision::from_snapshot(snapshot, ()).map_memo(|memo| Memo {
+        BeginDecision::from_snapshot(snapshot, StartProcedure { progress }).map_memo(|memo| Memo {
             original_range: stop_record.original_range,
             was_when_scaled_delete: stop_record.was_when_scaled_delete,
-            bootstrap_node: Some(BootstrapNode {
-                ordinal: stop_record.last_stopped,
-                state_uuid: stop_record.state_uuid,
-            }),
-            last_stopped_grastate: stop_record
-                .grastates
-                .get(&stop_record.last_stopped)
-                .cloned(),
-            // The state files of the other members show whether they can join at the same time.
-            // Those of the bootstrap node are read again.
-            stopped_grastates: other_grastates,
             is_stop_record_current: false,
             original_operator_settings: stop_record.original_operator_settings.clone(),
             pod_images: stop_record.pod_images.clone(),
@@ -136,13 +141,18 @@ fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -
     ))
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StartProcedure;
+/// What the journal stores about a start.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct StartProcedure {
+    pub progress: BootstrapProgress,
+}
 
 impl Procedure for StartProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-        let bootstrap_node = memo.require_bootstrap_node()?;
+        let progress = &self.progress;
+        let bootstrap_node = BootstrapNode::require(progress.bootstrap_node)?;
         if let Some(step_id) = &memo.second_cluster_step {
             return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
         }
@@ -152,9 +162,10 @@ impl Procedure for StartProcedure {
 
         // The record of the stop is kept until all members are running.
         Ok(
-            decide_after_bootstrap(snapshot, memo, bootstrap_node, current_range).unwrap_or_else(
-                || decide_while_stopped(snapshot, memo, bootstrap_node, current_range),
-            ),
+            decide_after_bootstrap(snapshot, memo, progress, bootstrap_node, current_range)
+                .unwrap_or_else(|| {
+                    decide_while_stopped(snapshot, memo, progress, bootstrap_node, current_range)
+                }),
         )
     }
 
@@ -165,21 +176,51 @@ impl Procedure for StartProcedure {
     ) -> OperationSummary {
         running_cluster_summary(snapshot)
     }
+
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        plan_bootstrap_abort(snapshot, memo, &self.progress, started_steps)
+    }
+
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        self.progress.record_step_start(step);
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
+        self.progress.record_result(action, results, is_aborting);
+    }
+
+    fn forget_failures(&mut self) {
+        self.progress.forget_failures();
+    }
+
+    fn forget_state_files(&mut self) {
+        self.progress.stopped_grastates.clear();
+    }
 }
 
 /// Decides what to do while no server runs.
 fn decide_while_stopped(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Decision {
     let mut steps = Vec::new();
-    if let Some(refusal) = trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Start) {
+    if let Some(refusal) = trial_start::refuse_after_failed_trial(
+        snapshot,
+        progress.trial_result.as_ref(),
+        Goal::Start,
+    ) {
         return Decision::Refuse(refusal);
     }
 
-    if !is_single_member(memo) {
+    if !is_single_member(memo) && progress.trial_result.is_none() {
         steps.extend(trial_start::trial_step_if_required(
             snapshot,
             memo,
@@ -188,7 +229,7 @@ fn decide_while_stopped(
         ));
     }
 
-    match memo.stopped_grastates.get(&bootstrap_node.ordinal) {
+    match progress.stopped_grastates.get(&bootstrap_node.ordinal) {
         None => {
             let pod = snapshot.pod_name(bootstrap_node.ordinal);
             let description = format!(
@@ -203,12 +244,12 @@ fn decide_while_stopped(
             ));
         }
         Some(current_grastate)
-            if memo
+            if progress
                 .last_stopped_grastate
                 .as_ref()
                 .is_some_and(|recorded| may_bootstrap(current_grastate, recorded)) => {}
         // The server in the bootstrap pod has changed the files.
-        Some(_) if memo.has_bootstrapped => {
+        Some(_) if progress.has_bootstrapped => {
             return Decision::Proceed(Plan {
                 steps: steps_to_repeat_election(memo, None),
                 ..Plan::default()
@@ -218,26 +259,36 @@ fn decide_while_stopped(
             return Decision::Refuse(changed_files_refusal(
                 snapshot,
                 memo,
+                progress,
                 bootstrap_node,
                 current_grastate,
             ));
         }
     }
-    steps.extend(outside_members::read_outside_volumes_step(snapshot, memo));
+    steps.extend(outside_members::read_outside_volumes_step(
+        snapshot,
+        &progress.recovery,
+    ));
 
     let bootstrap_data = BootstrapData {
         state_uuid: bootstrap_node.state_uuid,
-        seqno: stopped_seqno(memo, bootstrap_node),
+        seqno: stopped_seqno(progress, bootstrap_node),
         was_alone: true,
         last_component: LastComponent::AllMembersRead,
     };
-    let outside = OutsideMembersCheck::new(snapshot, memo, bootstrap_node.ordinal, bootstrap_data);
+    let outside = OutsideMembersCheck::new(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node.ordinal,
+        bootstrap_data,
+    );
     if let Some(refusal) = outside.refuse_any_conflict() {
         return Decision::Refuse(refusal);
     }
 
     // Members that are about to be read require no caveat.
-    let notes = match outside_members::read_outside_volumes_step(snapshot, memo) {
+    let notes = match outside_members::read_outside_volumes_step(snapshot, &progress.recovery) {
         Some(_) => Vec::new(),
         None => outside.notes(),
     };
@@ -245,6 +296,7 @@ fn decide_while_stopped(
     steps.extend(bootstrap_sequence_steps(
         snapshot,
         memo,
+        progress,
         bootstrap_node,
         current_range,
     ));
@@ -257,11 +309,11 @@ fn decide_while_stopped(
 }
 
 /// The seqno of the member that stopped last: as it was read again, or else as it was recorded.
-fn stopped_seqno(memo: &Memo, bootstrap_node: BootstrapNode) -> u64 {
-    let grastate = memo
+fn stopped_seqno(progress: &BootstrapProgress, bootstrap_node: BootstrapNode) -> u64 {
+    let grastate = progress
         .stopped_grastates
         .get(&bootstrap_node.ordinal)
-        .or(memo.last_stopped_grastate.as_ref());
+        .or(progress.last_stopped_grastate.as_ref());
     grastate
         .and_then(|grastate| grastate.seqno)
         .unwrap_or_default()
@@ -270,10 +322,11 @@ fn stopped_seqno(memo: &Memo, bootstrap_node: BootstrapNode) -> u64 {
 fn changed_files_refusal(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
     current_grastate: &StoppedGrastate,
 ) -> Refusal {
-    let recorded = memo
+    let recorded = progress
         .last_stopped_grastate
         .as_ref()
         .map_or_else(|| "nothing".to_owned(), StoppedGrastate::describe);

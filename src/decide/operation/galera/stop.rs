@@ -2,7 +2,7 @@
 //! down. Each member stops only while exactly the expected members are Synced with each other. The
 //! lowest ordinal stops last, and its position is recorded.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -22,22 +22,25 @@ use crate::model::topology::Topology;
 use super::single_member::is_single_member;
 use super::trial_start;
 use crate::decide::goal::Goal;
+use crate::decide::helper::TrialResult;
 use crate::decide::operation::checks::gates::{
     check_external_changes, pod_outside_range, require_complete_snapshot,
 };
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
-use crate::decide::operation::procedure::undo::plan_revert;
+use crate::decide::operation::procedure::undo::{GaleraRevert, plan_galera_revert};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::StoppedGrastate;
 use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 pub fn begin_stop(
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
-) -> Result<BeginDecision<()>, Why> {
+) -> Result<BeginDecision<StopProcedure>, Why> {
     let name = &snapshot.target.name;
     let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     if range.replicas == 0 && snapshot.members.is_empty() {
@@ -98,13 +101,17 @@ pub fn begin_stop(
         return refuse_unhealthy(why);
     }
 
-    let bootstrap_node = BootstrapNode {
+    let last_member = BootstrapNode {
         ordinal: Ordinal(range.start),
         state_uuid,
     };
+    let stop = StopProcedure {
+        last_member: Some(last_member),
+        stopped_grastates: BTreeMap::new(),
+        trial_result: None,
+    };
     Ok(
-        BeginDecision::from_snapshot(snapshot, ()).map_memo(|memo| Memo {
-            bootstrap_node: Some(bootstrap_node),
+        BeginDecision::from_snapshot(snapshot, stop).map_memo(|memo| Memo {
             is_stop_record_current: false,
             ..memo
         }),
@@ -134,20 +141,32 @@ fn unsupported_topology_refusal(snapshot: &Snapshot, topology: &Topology) -> Ref
     .suggest_kubectl(&format!("scale sts {name} --replicas 0"))
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StopProcedure;
+/// What the journal stores about a stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopProcedure {
+    /// The member that stops last, and will bootstrap the cluster at the next start.
+    #[serde(default, rename = "founder")]
+    pub last_member: Option<BootstrapNode>,
+    /// The state files of the stopped members, as helper pods read them.
+    #[serde(default, rename = "closed")]
+    pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
+    /// The result of the trial start, if one was made.
+    #[serde(default, rename = "trial")]
+    pub trial_result: Option<TrialResult>,
+}
 
 impl Procedure for StopProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         let set = &snapshot.objects.stateful_set;
         let current_range = OrdinalRange::from_stateful_set(set);
-        let last_member = memo.require_bootstrap_node()?;
+        let last_member = BootstrapNode::require(self.last_member)?;
 
         if let Some(decision) = check_external_changes(snapshot, memo) {
             return Ok(decision);
         }
-        if let Some(refusal) = trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Stop)
-            .filter(|_| current_range.replicas > 0)
+        if let Some(refusal) =
+            trial_start::refuse_after_failed_trial(snapshot, self.trial_result.as_ref(), Goal::Stop)
+                .filter(|_| current_range.replicas > 0)
         {
             return Ok(Decision::Refuse(refusal));
         }
@@ -161,6 +180,7 @@ impl Procedure for StopProcedure {
                 Decision::Proceed(plan_remaining_steps(
                     snapshot,
                     memo,
+                    self,
                     last_member,
                     current_range,
                 ))
@@ -180,15 +200,19 @@ impl Procedure for StopProcedure {
         }
 
         if current_range.replicas > 0 {
-            if let Some(refusal) = refuse_after_kill(snapshot, memo, current_range) {
+            if let Some(refusal) = refuse_after_kill(snapshot, self, current_range) {
                 return Ok(Decision::Refuse(refusal));
             }
             // Read the files before the other members are checked: without quorum they would never
             // agree.
-            if unread_stopped_members(memo, current_range).next().is_some() {
+            if unread_stopped_members(memo, self, current_range)
+                .next()
+                .is_some()
+            {
                 return Ok(Decision::Proceed(plan_remaining_steps(
                     snapshot,
                     memo,
+                    self,
                     last_member,
                     current_range,
                 )));
@@ -203,6 +227,7 @@ impl Procedure for StopProcedure {
                     Ok(()) => Decision::Proceed(plan_remaining_steps(
                         snapshot,
                         memo,
+                        self,
                         last_member,
                         current_range,
                     )),
@@ -210,15 +235,19 @@ impl Procedure for StopProcedure {
             );
         }
 
-        if unread_stopped_members(memo, current_range).next().is_some() {
+        if unread_stopped_members(memo, self, current_range)
+            .next()
+            .is_some()
+        {
             return Ok(Decision::Proceed(plan_remaining_steps(
                 snapshot,
                 memo,
+                self,
                 last_member,
                 current_range,
             )));
         }
-        if let Some(refusal) = refuse_unless_last_has_all_data(snapshot, memo, last_member) {
+        if let Some(refusal) = refuse_unless_last_has_all_data(snapshot, memo, self, last_member) {
             return Ok(Decision::Refuse(refusal));
         }
         Ok(if memo.is_stop_record_current {
@@ -227,6 +256,7 @@ impl Procedure for StopProcedure {
             Decision::Proceed(plan_remaining_steps(
                 snapshot,
                 memo,
+                self,
                 last_member,
                 current_range,
             ))
@@ -260,18 +290,41 @@ impl Procedure for StopProcedure {
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Decision {
-        plan_revert(snapshot, memo, started_steps, true)
+        let galera = GaleraRevert {
+            state_uuid: self.last_member.map(|member| member.state_uuid),
+            has_stopped_members: true,
+            grastate_steps: Vec::new(),
+        };
+        plan_galera_revert(snapshot, memo, started_steps, galera)
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, _is_aborting: bool) {
+        self.stopped_grastates
+            .extend(results.stopped_grastates.clone());
+        if matches!(action, Action::TrialStart { .. }) {
+            self.trial_result.clone_from(&results.trial_result);
+        }
+    }
+
+    fn forget_failures(&mut self) {
+        self.trial_result
+            .take_if(|trial| *trial != TrialResult::OptionRead);
+    }
+
+    fn forget_state_files(&mut self) {
+        self.stopped_grastates.clear();
     }
 }
 
 /// The members that have stopped, and whose state files were not read yet.
 fn unread_stopped_members(
     memo: &Memo,
+    stop: &StopProcedure,
     current_range: OrdinalRange,
 ) -> impl Iterator<Item = Ordinal> {
     memo.original_range.ordinals().filter(move |ordinal| {
         !current_range.ordinals().any(|wanted| wanted == *ordinal)
-            && !memo.stopped_grastates.contains_key(ordinal)
+            && !stop.stopped_grastates.contains_key(ordinal)
     })
 }
 
@@ -279,12 +332,12 @@ fn unread_stopped_members(
 /// lose quorum.
 fn refuse_after_kill(
     snapshot: &Snapshot,
-    memo: &Memo,
+    stop: &StopProcedure,
     current_range: OrdinalRange,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let is_stopped = |ordinal: &Ordinal| !current_range.ordinals().any(|wanted| wanted == *ordinal);
-    let (ordinal, grastate) = memo
+    let (ordinal, grastate) = stop
         .stopped_grastates
         .iter()
         .find(|(ordinal, grastate)| is_stopped(ordinal) && !grastate.was_shut_down_gracefully())?;
@@ -304,15 +357,16 @@ fn refuse_after_kill(
 fn plan_remaining_steps(
     snapshot: &Snapshot,
     memo: &Memo,
-    bootstrap_node: BootstrapNode,
+    stop: &StopProcedure,
+    last_member: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Plan {
     let mut steps = Vec::new();
-    if current_range.replicas > 0 && !is_single_member(memo) {
+    if current_range.replicas > 0 && !is_single_member(memo) && stop.trial_result.is_none() {
         steps.extend(trial_start::trial_step_if_required(
             snapshot,
             memo,
-            bootstrap_node.ordinal,
+            last_member.ordinal,
             current_range.ordinals(),
         ));
     }
@@ -320,9 +374,9 @@ fn plan_remaining_steps(
         steps.push(Step::retain_pvcs());
     }
 
-    let unread_members: Vec<Ordinal> = unread_stopped_members(memo, current_range).collect();
+    let unread_members: Vec<Ordinal> = unread_stopped_members(memo, stop, current_range).collect();
     for ordinal in unread_members.into_iter().rev() {
-        steps.push(read_state_files_step(snapshot, bootstrap_node, ordinal));
+        steps.push(read_state_files_step(snapshot, last_member, ordinal));
     }
 
     for remaining in (0..current_range.replicas).rev() {
@@ -349,7 +403,7 @@ fn plan_remaining_steps(
             step,
             read_state_files_step(
                 snapshot,
-                bootstrap_node,
+                last_member,
                 Ordinal(current_range.start + remaining),
             ),
         ]);
@@ -357,7 +411,7 @@ fn plan_remaining_steps(
 
     if !memo.is_stop_record_current {
         // The positions are not known yet. They are added when the step is carried out.
-        let stop_record = Box::new(build_stop_record(snapshot, memo, bootstrap_node));
+        let stop_record = Box::new(build_stop_record(snapshot, memo, stop, last_member));
         let description = "record how the cluster was stopped, for `start`";
         steps.push(Step::new(
             "write it down",
@@ -379,11 +433,11 @@ fn plan_remaining_steps(
 
 fn read_state_files_step(
     snapshot: &Snapshot,
-    bootstrap_node: BootstrapNode,
+    last_member: BootstrapNode,
     ordinal: Ordinal,
 ) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let purpose = if ordinal == bootstrap_node.ordinal {
+    let purpose = if ordinal == last_member.ordinal {
         "that it has all data"
     } else {
         "that its server was shut down, not killed"
@@ -403,16 +457,17 @@ fn read_state_files_step(
 fn build_stop_record(
     snapshot: &Snapshot,
     memo: &Memo,
-    bootstrap_node: BootstrapNode,
+    stop: &StopProcedure,
+    last_member: BootstrapNode,
 ) -> ClusterStopRecord {
     ClusterStopRecord {
         stopped_at: snapshot.taken_at,
         stopped_by: String::new(),
         original_range: memo.original_range,
         was_when_scaled_delete: memo.was_when_scaled_delete,
-        last_stopped: bootstrap_node.ordinal,
-        state_uuid: bootstrap_node.state_uuid,
-        grastates: memo.stopped_grastates.clone(),
+        last_stopped: last_member.ordinal,
+        state_uuid: last_member.state_uuid,
+        grastates: stop.stopped_grastates.clone(),
         pod_images: memo.pod_images.clone(),
         template_image: snapshot.objects.stateful_set.layout.image.clone(),
         original_operator_settings: memo.original_operator_settings.clone(),
@@ -423,10 +478,11 @@ fn build_stop_record(
 fn refuse_unless_last_has_all_data(
     snapshot: &Snapshot,
     memo: &Memo,
-    bootstrap_node: BootstrapNode,
+    stop: &StopProcedure,
+    last_member: BootstrapNode,
 ) -> Option<Refusal> {
-    let last_grastate = memo.stopped_grastates.get(&bootstrap_node.ordinal)?;
-    let highest_seqno = memo
+    let last_grastate = stop.stopped_grastates.get(&last_member.ordinal)?;
+    let highest_seqno = stop
         .stopped_grastates
         .values()
         .map(|grastate| grastate.seqno)
@@ -434,15 +490,15 @@ fn refuse_unless_last_has_all_data(
         .flatten();
     let has_all_data = last_grastate.safe_to_bootstrap
         && !last_grastate.has_gvwstate
-        && last_grastate.state_uuid == bootstrap_node.state_uuid
+        && last_grastate.state_uuid == last_member.state_uuid
         && last_grastate.seqno.is_some()
         && last_grastate.seqno == highest_seqno
-        && memo
+        && stop
             .stopped_grastates
             .values()
-            .all(|grastate| grastate.state_uuid == bootstrap_node.state_uuid);
+            .all(|grastate| grastate.state_uuid == last_member.state_uuid);
 
-    let evidence = memo.stopped_grastates.iter().map(|(ordinal, grastate)| {
+    let evidence = stop.stopped_grastates.iter().map(|(ordinal, grastate)| {
         format!(
             "grastate.dat of {}: {}",
             snapshot.pod_name(*ordinal),
@@ -455,7 +511,7 @@ fn refuse_unless_last_has_all_data(
             &rules::LAST_MEMBER_UNVERIFIED,
             format!(
                 "{} stopped last, but its state files do not show that it has all data",
-                snapshot.pod_name(bootstrap_node.ordinal)
+                snapshot.pod_name(last_member.ordinal)
             ),
         )
         .with_evidence(evidence)

@@ -7,31 +7,36 @@ use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+use super::progress::BootstrapProgress;
 use crate::decide::goal::Goal;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 
 /// The step that makes a trial start for `ordinal`. It also reads the files of `ordinals_to_read`,
-/// with the same kind of helper pods that must read them later. `None`: the trial was made already,
-/// or is unnecessary because the Bitnami images bootstrap through a variable of their own.
+/// with the same kind of helper pods that must read them later. `None`: no trial is necessary,
+/// because the Bitnami images bootstrap through a variable of their own.
 pub fn trial_step_if_required(
     snapshot: &Snapshot,
     memo: &Memo,
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
-    let is_required =
-        memo.trial_result.is_none() && snapshot.objects.stateful_set.layout.chart.is_none();
+    let is_required = snapshot.objects.stateful_set.layout.chart.is_none();
     is_required.then(|| trial_start_step(snapshot, memo, ordinal, ordinals_to_read))
 }
 
 /// The step that repeats a successful trial for the elected member: start programs and init
 /// containers often depend on the ordinal.
-pub fn trial_step_for_elected(snapshot: &Snapshot, memo: &Memo, elected: Ordinal) -> Option<Step> {
-    let is_required = memo.trial_result == Some(TrialResult::OptionRead)
-        && memo.recovery.elected_trial_result.is_none()
-        && memo.recovery.borrowed_host.is_none()
+pub fn trial_step_for_elected(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    elected: Ordinal,
+) -> Option<Step> {
+    let is_required = progress.trial_result == Some(TrialResult::OptionRead)
+        && progress.recovery.elected_trial_result.is_none()
+        && progress.recovery.borrowed_host.is_none()
         && elected != Ordinal(memo.original_range.start);
 
     let pod = snapshot.pod_name(elected);
@@ -55,7 +60,7 @@ fn trial_start_step(
         .members
         .get(&ordinal)
         .and_then(|member| member.files.known().ok())
-        .or(memo.recovery.data_directories.get(&ordinal));
+        .or(memo.volume_reads.data_directories.get(&ordinal));
     let datadir = files
         .map(|disk| disk.datadir.clone())
         .or_else(|| set.layout.mounts.first().map(|mount| mount.path.clone()));
@@ -80,9 +85,13 @@ fn trial_start_step(
 }
 
 /// The refusal to stop or start the cluster because the trial start has failed.
-pub fn refuse_after_failed_trial(snapshot: &Snapshot, memo: &Memo, goal: Goal) -> Option<Refusal> {
+pub fn refuse_after_failed_trial(
+    snapshot: &Snapshot,
+    trial_result: Option<&TrialResult>,
+    goal: Goal,
+) -> Option<Refusal> {
     let name = &snapshot.target.name;
-    let (why, summary) = match memo.trial_result.as_ref()? {
+    let (why, summary) = match trial_result? {
         TrialResult::OptionRead => return None,
         TrialResult::OptionNotRead(why) if goal == Goal::Stop => (
             why,

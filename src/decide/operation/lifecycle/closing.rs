@@ -21,7 +21,7 @@ impl Operation {
         snapshot: &Snapshot,
         stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        if self.goal.elects_bootstrap_node() && self.memo.bootstrap_node.is_none() {
+        if self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none() {
             return OperationSummary::new(format!(
                 "{} is running: its members have formed a primary component by themselves, and all \
                  are Synced. No member was bootstrapped by this command.",
@@ -42,7 +42,8 @@ impl Operation {
         let has_only_suspended = started_actions
             .filter(|action| action.properties().counts_as_change)
             .all(|action| matches!(action, Action::SetOperatorSettings { .. }));
-        let is_before_election = self.goal.elects_bootstrap_node() && memo.bootstrap_node.is_none();
+        let is_before_election =
+            self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none();
         let has_no_work =
             self.goal.suspends_operator() && (has_only_suspended || is_before_election);
 

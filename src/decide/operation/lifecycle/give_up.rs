@@ -22,8 +22,8 @@ use super::task::Task;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::manager;
-use crate::decide::operation::checks::init_containers::requires_template_change;
-use crate::decide::operation::galera::bootstrap_sequence::{joiner_range, max_joiner_count};
+use crate::decide::operation::galera::bootstrap_sequence::all_joiners_range;
+use crate::decide::operation::galera::init_containers::requires_template_change;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::rebuild::replica::{RebuildReplica, has_parking_finalizer};
 
@@ -307,19 +307,18 @@ impl ManualCommandList<'_> {
             .next()
             .is_some();
 
-        let bootstrap_node = operation.and_then(|operation| operation.memo.bootstrap_node);
-        if let Some((operation, bootstrap_node)) = operation.zip(bootstrap_node)
+        let progress = operation.and_then(|operation| operation.task.bootstrap_progress());
+        if let Some(operation) = operation
+            && let Some(bootstrap_node) = operation.task.bootstrap_node()
             && let Some(pod) = snapshot
                 .members
                 .get(&bootstrap_node.ordinal)
                 .and_then(|member| member.pod.as_ref())
             && pod.name == bootstrap_pod_name(name, bootstrap_node.ordinal)
         {
-            let all_joiners_range = joiner_range(
-                &operation.memo,
-                bootstrap_node,
-                max_joiner_count(&operation.memo, bootstrap_node),
-            );
+            let borrowed_host = progress.and_then(|progress| progress.recovery.borrowed_host);
+            let all_joiners_range =
+                all_joiners_range(&operation.memo, bootstrap_node, borrowed_host);
             if has_primary {
                 // The other members must have the data before the bootstrap pod is deleted.
                 if current_range != all_joiners_range {
@@ -335,7 +334,7 @@ impl ManualCommandList<'_> {
         if !has_primary
             && operation.is_some_and(|operation| {
                 matches!(
-                    operation.memo.trial_result,
+                    operation.task.trial_result(),
                     Some(TrialResult::Inconclusive(_))
                 )
             })
@@ -345,7 +344,10 @@ impl ManualCommandList<'_> {
 
         if is_galera && !has_primary {
             if operation
-                .is_some_and(|operation| requires_template_change(snapshot, &operation.memo))
+                .zip(progress)
+                .is_some_and(|(operation, progress)| {
+                    requires_template_change(snapshot, &operation.memo, progress)
+                })
             {
                 self.push_kubectl(&["edit", "statefulset", name]);
             }

@@ -215,12 +215,13 @@ impl Intent {
     ) -> Result<BeginDecision<Task>, Why> {
         Ok(match self {
             Self::Stop => {
-                stop::begin_stop(snapshot, stop_record)?.map(|()| Task::Stop(stop::StopProcedure))
+                stop::begin_stop(snapshot, stop_record)?.map(|stop| Task::Stop(Box::new(stop)))
             }
-            Self::Start => start::begin_start(snapshot, stop_record)?
-                .map(|()| Task::Start(start::StartProcedure)),
+            Self::Start => {
+                start::begin_start(snapshot, stop_record)?.map(|start| Task::Start(Box::new(start)))
+            }
             Self::Recover(request) => recover::begin_recovery(request, snapshot, stop_record)?
-                .map(|()| Task::Recover(recover::RecoverProcedure)),
+                .map(|recover| Task::Recover(Box::new(recover))),
             Self::Suspend => {
                 suspension::begin_suspend_or_unsuspend(Goal::Suspend, snapshot, stop_record)?
                     .map(|()| Task::Suspend(suspension::SuspendOperator))

@@ -7,8 +7,6 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::helper::TrialResult;
-use crate::model::disk::StateFile;
 use crate::model::kubernetes::{StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -18,7 +16,7 @@ use crate::decide::goal::Goal;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::memo::{Memo, VolumeReads};
 use crate::decide::operation::plan::{Plan, StartedStep, Step};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
@@ -96,13 +94,7 @@ impl Operation {
     /// The pod that the operation targets, if the command names a single pod.
     #[must_use]
     pub fn target_ordinal(&self) -> Option<Ordinal> {
-        let chosen = self
-            .memo
-            .recovery
-            .choice
-            .as_ref()
-            .map(|choice| choice.ordinal);
-        self.task.target_ordinal().or(chosen)
+        self.task.target_ordinal()
     }
 
     fn as_upgrade(&self) -> Option<&Upgrade> {
@@ -223,18 +215,8 @@ impl Operation {
         }
 
         self.task.record_step_start(step, at);
-        if let (true, Action::DeletePods { ordinals }) = (step.skips_confirmation, &step.action) {
-            self.memo.restarted_joiners.extend(ordinals);
-        }
         if step.is_emergency {
             self.memo.second_cluster_step = Some(step.id.clone());
-        }
-
-        // From now on the server in the bootstrap pod writes, so the state file that was read is
-        // outdated.
-        if let Action::CreateBootstrapPod { ordinal, .. } = &step.action {
-            self.memo.stopped_grastates.remove(ordinal);
-            self.memo.has_bootstrapped = true;
         }
     }
 
@@ -383,7 +365,8 @@ impl Journal {
         let is_outdated = self
             .current
             .as_ref()
-            .is_some_and(|operation| operation.memo.has_bootstrapped);
+            .and_then(|operation| operation.task.bootstrap_progress())
+            .is_some_and(|progress| progress.has_bootstrapped);
         self.stop_record.as_ref().filter(|_| !is_outdated)
     }
 
@@ -443,7 +426,10 @@ impl Journal {
         operation.record_result(&step.action, results, snapshot);
         match &step.action {
             Action::RecordStop { stop_record } => {
-                let grastates = operation.memo.stopped_grastates.clone();
+                let grastates = match &operation.task {
+                    Task::Stop(stop) => stop.stopped_grastates.clone(),
+                    _ => stop_record.grastates.clone(),
+                };
                 self.stop_record = Some(ClusterStopRecord {
                     stopped_by: user_at_host.to_owned(),
                     grastates,
@@ -459,93 +445,40 @@ impl Journal {
 impl Operation {
     /// Discards the election and what it was based on. A start continues as a recovery.
     pub fn discard_election(&mut self, now: Timestamp) {
-        self.memo.stopped_grastates.clear();
-        (self.memo.bootstrap_node, self.memo.recovery) =
-            (None, self.memo.recovery.without_results(now));
-        self.goal = if self.memo.recovery.choice.is_some() {
+        let Some(progress) = self.task.bootstrap_progress_mut() else {
+            return;
+        };
+        progress.discard_election(now);
+        self.memo.volume_reads = VolumeReads::default();
+
+        self.goal = if progress.recovery.choice.is_some() {
             Goal::Bootstrap
         } else {
             Goal::Recover
         };
-        if matches!(self.task, Task::Start(_)) {
-            self.task = Task::Recover(RecoverProcedure);
+        if let Task::Start(start) = &mut self.task {
+            let progress = std::mem::take(&mut start.progress);
+            self.task = Task::Recover(Box::new(RecoverProcedure { progress }));
         }
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, snapshot: &Snapshot) {
+        let generation = snapshot.objects.stateful_set.generation;
         self.task.record_result(action, results, self.is_aborting);
-
-        let memo = &mut self.memo;
-        memo.stopped_grastates
-            .extend(results.stopped_grastates.clone());
-        memo.recovery
-            .data_directories
-            .extend(results.data_directories.clone());
-        memo.recovery.unreadable_directories.extend(
-            results
-                .unreadable_directories
-                .iter()
-                .map(|(ordinal, (_, why))| (*ordinal, why.clone())),
-        );
-        memo.recovery
-            .recovered_positions
-            .extend(results.recovered_positions.clone());
-        memo.recovery
-            .outside_members
-            .volumes
-            .extend(results.outside_volumes.clone());
-        if !results.data_directories.is_empty() {
-            memo.recovery.generation_when_read = Some(snapshot.objects.stateful_set.generation);
-        }
+        self.memo
+            .volume_reads
+            .record_result(action, results, generation);
 
         match action {
             // From now on, the previous value would mean a change by another client, too.
-            Action::SetOrdinalRange { to, .. } => memo.expected_ranges = vec![*to],
+            Action::SetOrdinalRange { to, .. } => self.memo.expected_ranges = vec![*to],
             Action::SetOperatorSettings { to, .. } => {
-                memo.expected_operator_settings = vec![to.clone()];
+                self.memo.expected_operator_settings = vec![to.clone()];
             }
             Action::RecordStop { .. } | Action::RemoveStopRecord => {
-                memo.is_stop_record_current = true;
+                self.memo.is_stop_record_current = true;
             }
-            Action::ElectBootstrapNode { bootstrap_node } => {
-                memo.bootstrap_node = Some(*bootstrap_node);
-            }
-            Action::PauseForDataCheck { .. } => memo.recovery.has_paused_for_data_check = true,
-            Action::DiscardElection { .. } => {
-                (memo.has_bootstrapped, memo.has_discarded_election) = (false, true);
-                self.discard_election(snapshot.taken_at);
-            }
-            Action::WriteGrastate {
-                ordinal, change, ..
-            } => {
-                if self.is_aborting {
-                    memo.recovery.restored_grastates.insert(*ordinal);
-                }
-                if let (Some(disk), Some(after)) = (
-                    memo.recovery.data_directories.get_mut(ordinal),
-                    &change.after,
-                ) {
-                    disk.grastate = StateFile::Parsed(after.clone());
-                }
-            }
-            Action::WriteGvwstate { .. } => memo.has_written_gvwstate = true,
-            Action::TrialStart { ordinal, .. }
-                if memo.recovery.belongs_to_recovery()
-                    && memo.trial_result == Some(TrialResult::OptionRead)
-                    && ordinal.0 != memo.original_range.start =>
-            {
-                memo.recovery
-                    .elected_trial_result
-                    .clone_from(&results.trial_result);
-            }
-            // No server has run in the bootstrap pod, so the election still holds.
-            Action::BorrowHostName { host, .. } => {
-                (memo.recovery.borrowed_host, memo.has_bootstrapped) = (Some(*host), false);
-            }
-            Action::TrialStart { .. } => memo.trial_result.clone_from(&results.trial_result),
-            Action::InvalidatePosition { ordinal, .. } => {
-                drop(memo.recovery.unreadable_directories.remove(ordinal));
-            }
+            Action::DiscardElection { .. } => self.discard_election(snapshot.taken_at),
             _ => {}
         }
     }

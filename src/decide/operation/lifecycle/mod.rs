@@ -9,5 +9,6 @@ pub mod journal;
 pub mod pacing;
 pub mod preview;
 pub mod resumption;
+pub mod stored_form;
 pub mod task;
 pub mod wait_times;

@@ -126,15 +126,18 @@ impl PreparedOperation {
     pub fn later_bootstrap_action(&self) -> Option<Action> {
         // Before an election, any ordinal can be used for this check.
         let ordinal = self
-            .memo
-            .bootstrap_node
+            .task
+            .bootstrap_node()
             .map_or(Ordinal(self.memo.original_range.start), |node| node.ordinal);
         let is_required = (self.goal == Goal::Stop || self.goal.elects_bootstrap_node())
             && self.memo.original_range.replicas > 1;
 
         is_required.then_some(Action::CreateBootstrapPod {
             ordinal,
-            holds_traffic: self.memo.recovery.holds_traffic,
+            holds_traffic: self
+                .task
+                .bootstrap_progress()
+                .is_some_and(|progress| progress.recovery.holds_traffic),
             borrowed_host: None,
         })
     }

@@ -1,6 +1,5 @@
 //! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
 
-use crate::decide::helper::TrialResult;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
@@ -11,7 +10,8 @@ use crate::model::snapshot::Snapshot;
 use super::journal::{LockHolder, Operation};
 use crate::decide::goal::Goal;
 use crate::decide::manager;
-use crate::decide::operation::plan::memo::RecoveryProgress;
+use crate::decide::operation::galera::progress::BootstrapProgress;
+use crate::decide::operation::plan::memo::VolumeReads;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::rolling::termination::acknowledge_killed_pods;
 
@@ -29,17 +29,8 @@ impl Operation {
         self.is_stop_requested = false;
 
         // The user has corrected what stopped the operation.
-        (
-            self.memo.second_cluster_step,
-            self.memo.has_discarded_election,
-        ) = (None, false);
-        self.memo
-            .trial_result
-            .take_if(|trial| *trial != TrialResult::OptionRead);
-        self.memo
-            .recovery
-            .elected_trial_result
-            .take_if(|trial| *trial != TrialResult::OptionRead);
+        self.memo.second_cluster_step = None;
+        self.task.forget_failures();
 
         self.record_observations(snapshot);
         acknowledge_killed_pods(&mut self.memo);
@@ -82,31 +73,32 @@ impl Operation {
         let are_volume_results_outdated = self
             .task
             .adopt_external_changes(snapshot, &self.started_steps);
+        if let Some(progress) = self.task.bootstrap_progress_mut() {
+            progress.recovery.outside_members.volumes.clear();
+        }
+
         let memo = &mut self.memo;
         let set = &snapshot.objects.stateful_set;
-        memo.recovery.outside_members.volumes.clear();
-
         let has_generation_changed = memo
-            .recovery
+            .volume_reads
             .generation_when_read
             .is_some_and(|generation| generation != set.generation);
-        if memo.recovery.belongs_to_recovery()
-            && !memo.has_bootstrapped
-            && (has_generation_changed
-                || !memo
-                    .expected_ranges
-                    .contains(&OrdinalRange::from_stateful_set(set)))
-        {
+        let has_range_changed = !memo
+            .expected_ranges
+            .contains(&OrdinalRange::from_stateful_set(set));
+        let is_recovery_before_bootstrap = self
+            .task
+            .bootstrap_progress()
+            .is_some_and(BootstrapProgress::is_recovery_before_bootstrap);
+
+        if is_recovery_before_bootstrap && (has_generation_changed || has_range_changed) {
             self.discard_election(snapshot.taken_at);
         } else if self.goal == Goal::Scale
             && (has_generation_changed || are_volume_results_outdated)
         {
-            memo.recovery = RecoveryProgress::default();
-        } else if memo.bootstrap_node.is_none() {
-            memo.recovery.unreadable_directories.clear();
-            memo.recovery
-                .recovered_positions
-                .retain(|_, recovered| recovered.position.known().is_ok());
+            memo.volume_reads = VolumeReads::default();
+        } else if self.task.bootstrap_node().is_none() {
+            memo.volume_reads.discard_failures();
         }
     }
 
@@ -127,11 +119,10 @@ impl Operation {
         {
             memo.update_revision.clone_from(&set.update_revision);
             memo.expected_ranges = vec![OrdinalRange::from_stateful_set(set)];
-            // Files that were read before may have changed.
-            memo.stopped_grastates.clear();
+            self.task.forget_state_files();
             memo.is_stop_record_current = false;
             if self.goal == Goal::Scale {
-                memo.recovery = RecoveryProgress::default();
+                memo.volume_reads = VolumeReads::default();
             }
         }
     }

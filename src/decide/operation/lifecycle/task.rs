@@ -3,8 +3,9 @@
 use std::ops::{Deref, DerefMut};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
+use crate::decide::helper::TrialResult;
+use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::galera::start::StartProcedure;
 use crate::decide::operation::galera::stop::StopProcedure;
@@ -23,16 +24,17 @@ use crate::decide::operation::rolling::restart::RestartProcedure;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::operation::scale::Scale;
 use crate::decide::operation::switchover::Switchover;
+use crate::decide::stop_record::BootstrapNode;
 
 /// The kind of an operation, with the state that only this kind needs. State common to all kinds is
 /// in the memo.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Task {
-    Stop(StopProcedure),
-    Start(StartProcedure),
+    Stop(Box<StopProcedure>),
+    Start(Box<StartProcedure>),
     /// A recovery, with a bootstrap node that is elected or chosen by the user.
-    Recover(RecoverProcedure),
+    Recover(Box<RecoverProcedure>),
     Suspend(SuspendOperator),
     Unsuspend(UnsuspendOperator),
     /// Gives a Galera member a new copy of the data.
@@ -62,59 +64,45 @@ pub enum Task {
     ExpandPvcs(Box<ExpandProcedure>),
 }
 
-/// The stored names of the [`Task`] variants that have data.
-const STORED_TASK_NAMES: [&str; 12] = [
-    "rebuild",
-    "renewed",
-    "upgrade",
-    "restart",
-    "scale",
-    "operated",
-    "switchover",
-    "restoring",
-    "staging",
-    "replacing",
-    "pruning",
-    "expanding",
-];
-
-/// Converts a serialized operation to its stored form: the task becomes a field of the memo, where
-/// every release looks for it.
-#[must_use]
-pub fn to_stored_form(mut operation: Value) -> Value {
-    let task = operation
-        .as_object_mut()
-        .and_then(|operation| operation.remove("task"));
-    if let Some(Value::Object(task)) = task
-        && let Some(memo) = operation["memo"].as_object_mut()
-    {
-        memo.extend(task.into_iter().filter(|(_, state)| !state.is_null()));
+impl Task {
+    /// How far the bootstrap has come, if this kind of operation can bootstrap a Galera cluster.
+    #[must_use]
+    pub fn bootstrap_progress(&self) -> Option<&BootstrapProgress> {
+        match self {
+            Self::Start(start) => Some(&start.progress),
+            Self::Recover(recover) => Some(&recover.progress),
+            Self::PhysicalRestore(restore) => Some(&restore.bootstrap),
+            _ => None,
+        }
     }
 
-    operation
-}
+    pub fn bootstrap_progress_mut(&mut self) -> Option<&mut BootstrapProgress> {
+        match self {
+            Self::Start(start) => Some(&mut start.progress),
+            Self::Recover(recover) => Some(&mut recover.progress),
+            Self::PhysicalRestore(restore) => Some(&mut restore.bootstrap),
+            _ => None,
+        }
+    }
 
-/// Converts an operation from its stored form. The inverse of [`to_stored_form`].
-#[must_use]
-pub fn from_stored_form(mut operation: Value) -> Value {
-    let Some(memo) = operation.get_mut("memo") else {
-        return operation;
-    };
+    /// The member that bootstraps the cluster, once it is known. For `stop`, the one that will do
+    /// so at the next start.
+    #[must_use]
+    pub fn bootstrap_node(&self) -> Option<BootstrapNode> {
+        match self {
+            Self::Stop(stop) => stop.last_member,
+            _ => self.bootstrap_progress()?.bootstrap_node,
+        }
+    }
 
-    let stored_task = STORED_TASK_NAMES.iter().find_map(|kind| {
-        Some((
-            kind,
-            memo.get_mut(kind).filter(|state| !state.is_null())?.take(),
-        ))
-    });
-    operation["task"] = match (stored_task, operation["goal"].as_str().unwrap_or_default()) {
-        (Some((kind, state)), _) => json!({*kind: state}),
-        // A task without data is named by its goal.
-        (None, "bootstrap") => json!({"recover": null}),
-        (None, goal) => json!({goal: null}),
-    };
-
-    operation
+    /// The result of the trial start, if one was made.
+    #[must_use]
+    pub fn trial_result(&self) -> Option<&TrialResult> {
+        match self {
+            Self::Stop(stop) => stop.trial_result.as_ref(),
+            _ => self.bootstrap_progress()?.trial_result.as_ref(),
+        }
+    }
 }
 
 impl Deref for Task {
@@ -122,9 +110,9 @@ impl Deref for Task {
 
     fn deref(&self) -> &Self::Target {
         match self {
-            Self::Stop(procedure) => procedure,
-            Self::Start(procedure) => procedure,
-            Self::Recover(procedure) => procedure,
+            Self::Stop(procedure) => procedure.as_ref(),
+            Self::Start(procedure) => procedure.as_ref(),
+            Self::Recover(procedure) => procedure.as_ref(),
             Self::Suspend(procedure) => procedure,
             Self::Unsuspend(procedure) => procedure,
             Self::Rebuild(procedure) => procedure,
@@ -146,9 +134,9 @@ impl Deref for Task {
 impl DerefMut for Task {
     fn deref_mut(&mut self) -> &mut Self::Target {
         match self {
-            Self::Stop(procedure) => procedure,
-            Self::Start(procedure) => procedure,
-            Self::Recover(procedure) => procedure,
+            Self::Stop(procedure) => procedure.as_mut(),
+            Self::Start(procedure) => procedure.as_mut(),
+            Self::Recover(procedure) => procedure.as_mut(),
             Self::Suspend(procedure) => procedure,
             Self::Unsuspend(procedure) => procedure,
             Self::Rebuild(procedure) => procedure,
@@ -175,6 +163,3 @@ impl From<LogicalRestore> for Task {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

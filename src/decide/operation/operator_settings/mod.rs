@@ -9,6 +9,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use uuid::Uuid;
+
 use crate::decide::component::verify_component;
 use crate::decide::election::{
     DirectoryTrust, Election, ElectionOutcome, NoElectionReason, OperatorChoice,
@@ -16,7 +18,7 @@ use crate::decide::election::{
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::recover::{RecoveryRoute, are_all_members_synced, choose_recovery_route};
@@ -219,14 +221,7 @@ pub fn begin_operator_recovery(
         RecoveryRoute::Refused(finding)
             if finding.rule == &SCALED_TO_ZERO && view.spec.replicas > 0 =>
         {
-            let recovery = RecoveryProgress {
-                began_at: Some(snapshot.taken_at),
-                ..RecoveryProgress::default()
-            };
-            Some(
-                BeginDecision::from_snapshot(snapshot, ())
-                    .map_memo(|memo| Memo { recovery, ..memo }),
-            )
+            Some(BeginDecision::from_snapshot(snapshot, ()))
         }
         _ => None,
     }
@@ -409,7 +404,12 @@ fn final_operator_settings(original: &OperatorControls) -> OperatorControls {
 }
 
 /// Appends the steps that restore the operator's original settings to the decision.
-pub fn resume_operator_last(snapshot: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
+pub fn resume_operator_last(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    decision: Decision,
+    is_recovery_before_election: bool,
+) -> Decision {
     let Some(original) = &memo.original_operator_settings else {
         return decision;
     };
@@ -449,12 +449,12 @@ pub fn resume_operator_last(snapshot: &Snapshot, memo: &Memo, decision: Decision
         }
         // A healthy cluster is returned to the operator with the same care as after a recovery.
         Decision::Refuse(refusal)
-            if memo.recovery.belongs_to_recovery()
-                && memo.bootstrap_node.is_none()
+            if is_recovery_before_election
                 && are_all_members_synced(snapshot)
                 && check_settings_unchanged(snapshot, memo).is_none() =>
         {
-            match resume_operator_last(snapshot, memo, Decision::Done) {
+            match resume_operator_last(snapshot, memo, Decision::Done, is_recovery_before_election)
+            {
                 Decision::Done => Decision::Refuse(refusal),
                 remaining => remaining,
             }
@@ -653,6 +653,7 @@ pub fn revert_operator_settings_steps(
     snapshot: &Snapshot,
     memo: &Memo,
     begun: &[StartedStep],
+    state_uuid: Option<Uuid>,
 ) -> Vec<Step> {
     let mut changes = begun
         .iter()
@@ -668,11 +669,11 @@ pub fn revert_operator_settings_steps(
         return Vec::new();
     }
 
-    let is_healthy = memo.bootstrap_node.is_some_and(|bootstrap_node| {
+    let is_healthy = state_uuid.is_some_and(|state_uuid| {
         verify_component(
             snapshot,
             &memo.original_range.ordinals().collect(),
-            bootstrap_node.state_uuid,
+            state_uuid,
         )
         .is_ok()
     });

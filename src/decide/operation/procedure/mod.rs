@@ -76,7 +76,7 @@ pub trait Procedure {
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Decision {
-        plan_revert(snapshot, memo, started_steps, false)
+        plan_revert(snapshot, memo, started_steps)
     }
 
     /// Compares two checks that both lead to the same step, to see whether the step may run. The
@@ -170,6 +170,13 @@ pub trait Procedure {
 
     /// Records the results of an action that was carried out.
     fn record_result(&mut self, _action: &Action, _results: &ActionResults, _is_aborting: bool) {}
+
+    /// Forgets the failures that stopped the operation: a user who resumes it has corrected their
+    /// causes.
+    fn forget_failures(&mut self) {}
+
+    /// Forgets the state files that were read, because servers may have run on them since.
+    fn forget_state_files(&mut self) {}
 
     /// Adopts the changes that other clients have made. The user then sees and confirms the plan
     /// from the new state. Returns whether earlier results about volumes are outdated.

@@ -1,6 +1,8 @@
 //! Reverts the steps of an operation, the last one first, each only if the field still has the
 //! value that was written (safety E3).
 
+use uuid::Uuid;
+
 use crate::decide::component::verify_component;
 use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
 use crate::model::galera::GaleraComponents;
@@ -16,14 +18,30 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 
-/// Decides what to revert next. With `has_stopped_members`, each member has to rejoin before the
-/// next one is started.
+/// What the abort of an operation on a whole Galera cluster has to do besides [`plan_revert`].
+#[derive(Default)]
+pub struct GaleraRevert {
+    /// The state UUID that the cluster must have. `None`: it is not known yet.
+    pub state_uuid: Option<Uuid>,
+    /// Members were stopped one by one, and each has to rejoin before the next one is started.
+    pub has_stopped_members: bool,
+    /// The steps that restore changed state files, before a server may start on them.
+    pub grastate_steps: Vec<Step>,
+}
+
+/// Decides what to revert next.
 #[must_use]
-pub fn plan_revert(
+pub fn plan_revert(snapshot: &Snapshot, memo: &Memo, started_steps: &[StartedStep]) -> Decision {
+    plan_galera_revert(snapshot, memo, started_steps, GaleraRevert::default())
+}
+
+/// Decides what to revert next after an operation on a whole Galera cluster.
+#[must_use]
+pub fn plan_galera_revert(
     snapshot: &Snapshot,
     memo: &Memo,
     started_steps: &[StartedStep],
-    has_stopped_members: bool,
+    galera: GaleraRevert,
 ) -> Decision {
     if let Some(decision) = wait_for_controller(snapshot) {
         return decision;
@@ -46,20 +64,17 @@ pub fn plan_revert(
             .primary_components()
             .next()
             .is_none();
-    if has_stopped_members
+    if galera.has_stopped_members
         && current_range.replicas > 0
         && !lacks_quorum
-        && let Some(bootstrap_node) = memo.bootstrap_node
-        && let Err(why) = verify_component(
-            snapshot,
-            &current_range.ordinals().collect(),
-            bootstrap_node.state_uuid,
-        )
+        && let Some(state_uuid) = galera.state_uuid
+        && let Err(why) =
+            verify_component(snapshot, &current_range.ordinals().collect(), state_uuid)
     {
         return wait_decision(why, JOIN_TIMEOUT);
     }
 
-    let mut steps: Vec<Step> = steps_to_restore_grastates(snapshot, memo, started_steps);
+    let mut steps = galera.grastate_steps;
     steps.extend(
         range_reversals
             .into_iter()
@@ -70,6 +85,7 @@ pub fn plan_revert(
         snapshot,
         memo,
         started_steps,
+        galera.state_uuid,
     ));
 
     if steps.is_empty() {
@@ -95,43 +111,6 @@ pub fn step_to_restore_when_scaled(
     });
     (was_changed && !snapshot.objects.stateful_set.deletes_claims_when_scaled)
         .then(Step::restore_when_scaled)
-}
-
-/// The steps that restore changed state files, before a server may start on them.
-fn steps_to_restore_grastates(
-    snapshot: &Snapshot,
-    memo: &Memo,
-    started_steps: &[StartedStep],
-) -> Vec<Step> {
-    let written = started_steps
-        .iter()
-        .filter(|step| !step.is_reversal)
-        .filter_map(|step| match &step.undo_action {
-            Some(Action::WriteGrastate {
-                ordinal,
-                datadir,
-                change,
-            }) => Some((*ordinal, datadir, change)),
-            _ => None,
-        });
-
-    let unrestored =
-        written.filter(|(ordinal, ..)| !memo.recovery.restored_grastates.contains(ordinal));
-    unrestored
-        .map(|(ordinal, datadir, change)| {
-            let pod = snapshot.pod_name(ordinal);
-            let action = Action::WriteGrastate {
-                ordinal,
-                datadir: datadir.clone(),
-                change: change.clone(),
-            };
-            Step::new(
-                format!("put back grastate.dat of {pod}"),
-                format!("restore grastate.dat of {pod}"),
-                action,
-            )
-        })
-        .collect()
 }
 
 /// The range changes that lead from `current_range` back to the original range, in order. `None`:

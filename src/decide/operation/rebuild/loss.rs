@@ -77,7 +77,7 @@ fn member_positions(
         }
     });
     let from_grastate = member_files(snapshot, rebuild.ordinal)
-        .or_else(|| memo.recovery.data_directories.get(&rebuild.ordinal))
+        .or_else(|| memo.volume_reads.data_directories.get(&rebuild.ordinal))
         .and_then(|disk| {
             let state = disk.grastate.parsed()?;
             Some(GaleraPosition {
@@ -125,7 +125,7 @@ pub fn unaccepted_loss_refusal(
     // A loss that is found during the operation requires an abort, and a new start with the
     // accepted loss.
     let refusal = if memo
-        .recovery
+        .volume_reads
         .data_directories
         .contains_key(&rebuild.ordinal)
     {

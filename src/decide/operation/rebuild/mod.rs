@@ -290,7 +290,7 @@ fn forecast_rebuild_steps(
         if !rebuild.is_position_reset {
             if rebuild.datadir.is_none()
                 && !memo
-                    .recovery
+                    .volume_reads
                     .data_directories
                     .contains_key(&rebuild.ordinal)
             {
@@ -311,7 +311,7 @@ fn forecast_rebuild_steps(
                 "mark the data of {name} in grastate.dat as not to be trusted, with a helper pod: at its next start it requests an SST"
             );
             let datadir_from_helper = memo
-                .recovery
+                .volume_reads
                 .data_directories
                 .get(&rebuild.ordinal)
                 .map(|disk| disk.datadir.clone());

@@ -367,7 +367,7 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
 
     let mut read = member_files_mut(&mut healthy_galera(), 2).clone();
     operation
-        .recovery
+        .volume_reads
         .data_directories
         .insert(Ordinal(2), read.clone());
     assert_eq!(
@@ -382,7 +382,10 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
         ..Grastate::distrusted()
     };
     (read.grastate, read.gvwstate) = (StateFile::Parsed(foreign), StateFile::Absent);
-    operation.recovery.data_directories.insert(Ordinal(2), read);
+    operation
+        .volume_reads
+        .data_directories
+        .insert(Ordinal(2), read);
     assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
 
     operation.rebuild().accepted_loss = Some(LossToken(

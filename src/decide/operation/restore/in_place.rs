@@ -415,7 +415,7 @@ fn plan_in_place_abort(
         .filter(|_| restore.has_load_begun && !restore.is_reverted)
     else {
         return match decide_restoring_writes(snapshot, restore) {
-            Decision::Done => plan_revert(snapshot, memo, begun_steps, false),
+            Decision::Done => plan_revert(snapshot, memo, begun_steps),
             decision => decision,
         };
     };

@@ -394,7 +394,7 @@ pub fn plan_stale_volumes(
 
     let members = MemberStates::from_snapshot(snapshot, state_uuid, current)?;
     let files = files_on_claims(memo, &claims);
-    let election = elect_at_rest(snapshot, &files, &memo.recovery.recovered_positions);
+    let election = elect_at_rest(snapshot, &files, &memo.volume_reads.recovered_positions);
     let was_alone = |ordinal: &Ordinal| {
         let candidate = &election.candidates[ordinal];
         files[ordinal].was_sole_member()
@@ -449,7 +449,7 @@ fn files_on_claims(
     claims: &BTreeMap<Ordinal, Vec<&Claim>>,
 ) -> BTreeMap<Ordinal, Disk> {
     let files = memo
-        .recovery
+        .volume_reads
         .data_directories
         .iter()
         .filter(|(ordinal, _)| claims.contains_key(ordinal));
@@ -477,7 +477,7 @@ fn read_volumes_steps(
     let unread: Vec<Ordinal> = claims
         .keys()
         .copied()
-        .filter(|ordinal| !memo.recovery.data_directories.contains_key(ordinal))
+        .filter(|ordinal| !memo.volume_reads.data_directories.contains_key(ordinal))
         .collect();
     if !unread.is_empty() {
         let pods = format_pod_names(snapshot, unread.iter().copied());
@@ -495,7 +495,7 @@ fn read_volumes_steps(
     let election = elect_at_rest(
         snapshot,
         &files_on_claims(memo, claims),
-        &memo.recovery.recovered_positions,
+        &memo.volume_reads.recovered_positions,
     );
     let needing_recovery = election.candidates.iter().filter(|(_, candidate)| {
         candidate.may_have_unknown_data()
@@ -506,7 +506,11 @@ fn read_volumes_steps(
         .filter_map(|(ordinal, _)| {
             Some((
                 *ordinal,
-                memo.recovery.data_directories.get(ordinal)?.datadir.clone(),
+                memo.volume_reads
+                    .data_directories
+                    .get(ordinal)?
+                    .datadir
+                    .clone(),
             ))
         })
         .collect();

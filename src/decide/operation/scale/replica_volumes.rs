@@ -134,7 +134,7 @@ pub fn plan_replica_volumes(
     let unread: Vec<Ordinal> = unchecked_ordinals
         .iter()
         .copied()
-        .filter(|ordinal| !memo.recovery.data_directories.contains_key(ordinal))
+        .filter(|ordinal| !memo.volume_reads.data_directories.contains_key(ordinal))
         .collect();
     if unread.is_empty() {
         let binlog_history = BinlogHistory::from_snapshot(snapshot);
@@ -143,7 +143,7 @@ pub fn plan_replica_volumes(
         }
 
         let results = unchecked_ordinals.iter().map(|ordinal| {
-            let files = &memo.recovery.data_directories[ordinal];
+            let files = &memo.volume_reads.data_directories[ordinal];
             (
                 *ordinal,
                 check_replica_volume(

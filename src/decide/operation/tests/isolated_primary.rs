@@ -5,13 +5,10 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::decide::goal::Goal;
-use crate::decide::operation::decide_operation;
-use crate::decide::operation::galera::recover::RecoverProcedure;
-use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::memo::VolumeReads;
 use crate::decide::operation::plan::{Decision, Plan};
+use crate::decide::operation::testing::NewOperation;
 use crate::decide::stop_record::BootstrapNode;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::Fact;
@@ -31,9 +28,9 @@ const BOOTSTRAP_NODE: BootstrapNode = BootstrapNode {
 
 /// A cluster whose members all shut down gracefully, with db-2 ahead of the others. `isolated` is
 /// the member with `safe_to_bootstrap: 1`.
-fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, Memo) {
+fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, NewOperation) {
     let mut snapshot = healthy_galera();
-    let mut memo = Memo::new(&snapshot);
+    let mut recovery = NewOperation::recovery(&snapshot);
     let files = (0..3).zip(seqnos).map(|(ordinal, seqno)| {
         let safe_to_bootstrap = Some(ordinal as usize == isolated);
         let state = Grastate {
@@ -50,38 +47,35 @@ fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, Memo) {
         };
         (Ordinal(ordinal), files)
     });
-    memo.recovery.data_directories = files.collect::<BTreeMap<_, _>>();
+    recovery.volume_reads.data_directories = files.collect::<BTreeMap<_, _>>();
 
     snapshot.objects.stateful_set.replicas = 0;
-    memo.expected_ranges = vec![OrdinalRange::from_stateful_set(
+    recovery.expected_ranges = vec![OrdinalRange::from_stateful_set(
         &snapshot.objects.stateful_set,
     )];
-    memo.bootstrap_node = Some(BOOTSTRAP_NODE);
+    recovery.bootstrap().bootstrap_node = Some(BOOTSTRAP_NODE);
     snapshot.members.clear();
-    (snapshot, memo)
+    (snapshot, recovery)
 }
 
-fn recovery_plan(snapshot: &Snapshot, memo: &Memo) -> Plan {
-    match decide_operation(
-        Goal::Recover,
-        &Task::Recover(RecoverProcedure),
-        snapshot,
-        memo,
-    ) {
+fn recovery_plan(snapshot: &Snapshot, recovery: &NewOperation) -> Plan {
+    match recovery.decide_next(snapshot) {
         Ok(Decision::Proceed(plan)) => plan,
         other => panic!("{other:?}"),
     }
 }
 
-/// Resets the memo to what a new operation would know after reading the current files.
-fn reset_to_new_operation(snapshot: &Snapshot, memo: &mut Memo, seqnos: [u64; 3]) {
-    memo.bootstrap_node = None;
-    memo.recovery = RecoveryProgress {
-        data_directories: memo.recovery.data_directories.clone(),
-        ..RecoveryProgress::default()
+/// Resets `recovery` to what a new operation would know after reading the current files.
+fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqnos: [u64; 3]) {
+    recovery.bootstrap().bootstrap_node = None;
+    recovery.volume_reads = VolumeReads {
+        data_directories: recovery.volume_reads.data_directories.clone(),
+        ..VolumeReads::default()
     };
 
-    if let Action::RecoverPositions { datadirs } = &recovery_plan(snapshot, memo).steps[0].action {
+    if let Action::RecoverPositions { datadirs } =
+        &recovery_plan(snapshot, recovery).steps[0].action
+    {
         let positions = datadirs.keys().map(|ordinal| {
             let position = GaleraPosition {
                 uuid: STATE_UUID,
@@ -96,7 +90,7 @@ fn reset_to_new_operation(snapshot: &Snapshot, memo: &mut Memo, seqnos: [u64; 3]
                 },
             )
         });
-        memo.recovery.recovered_positions = positions.collect();
+        recovery.volume_reads.recovered_positions = positions.collect();
     }
 }
 
@@ -104,13 +98,13 @@ fn reset_to_new_operation(snapshot: &Snapshot, memo: &mut Memo, seqnos: [u64; 3]
 fn members_of_an_isolated_component_are_remembered_between_two_writes() {
     for (seqnos, isolated) in [([150, 149, 200], 0), ([149, 150, 200], 1)] {
         for is_interrupted in [false, true] {
-            let (snapshot, mut memo) = stopped_cluster(seqnos, isolated);
+            let (snapshot, mut recovery) = stopped_cluster(seqnos, isolated);
             let mut written = Vec::new();
             for _ in 0..4 {
                 if is_interrupted {
-                    reset_to_new_operation(&snapshot, &mut memo, seqnos);
+                    reset_to_new_operation(&snapshot, &mut recovery, seqnos);
                 }
-                let next = recovery_plan(&snapshot, &memo)
+                let next = recovery_plan(&snapshot, &recovery)
                     .steps
                     .into_iter()
                     .find_map(|step| match step.action {
@@ -121,7 +115,8 @@ fn members_of_an_isolated_component_are_remembered_between_two_writes() {
                     });
                 let Some((ordinal, after)) = next else { break };
                 written.push((ordinal.0, after.uuid));
-                memo.recovery
+                recovery
+                    .volume_reads
                     .data_directories
                     .get_mut(&ordinal)
                     .unwrap()

@@ -71,7 +71,8 @@ fn a_healthy_cluster_stops_from_the_highest_ordinal_down() {
     let operation = begin_test_operation(&Intent::Stop, &snapshot);
     assert_eq!(
         operation
-            .bootstrap_node
+            .task
+            .bootstrap_node()
             .map(|bootstrap_node| bootstrap_node.ordinal),
         Some(Ordinal(0))
     );

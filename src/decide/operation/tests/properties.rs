@@ -9,6 +9,7 @@ use crate::decide::operation::lifecycle::abort::plan_operation_abort;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::testing::{NO_OTHER_CONTROLLERS, NewOperation, default_intent};
 use crate::decide::refusal::Refusal;
@@ -89,10 +90,14 @@ fn simulate_operation(
         if let Some((_, to)) = step.action.range_change() {
             operation.memo.expected_ranges = vec![to];
         }
-        operation.memo.stopped_grastates.extend(read_grastates);
-        if matches!(step.action, Action::TrialStart { .. }) {
-            operation.memo.trial_result = Some(TrialResult::OptionRead);
-        }
+        let results = ActionResults {
+            stopped_grastates: read_grastates.into_iter().collect(),
+            trial_result: Some(TrialResult::OptionRead),
+            ..ActionResults::default()
+        };
+        operation
+            .task
+            .record_result(&step.action, &results, operation.is_aborting);
         operation.memo.is_stop_record_current |= matches!(
             step.action,
             Action::RecordStop { .. } | Action::RemoveStopRecord

@@ -1,7 +1,7 @@
 use serde_json::Value;
 
 use crate::decide::operation::lifecycle::journal::Operation;
-use crate::decide::operation::lifecycle::task::{from_stored_form, to_stored_form};
+use crate::decide::operation::lifecycle::stored_form::{from_stored_form, to_stored_form};
 
 const RELEASED_JOURNALS: [&str; 14] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
@@ -50,5 +50,25 @@ fn a_journal_of_an_older_release_is_stored_again_without_loss() {
             ),
             None
         );
+    }
+}
+
+#[test]
+fn the_memo_is_stored_with_exactly_the_fields_of_the_last_release() {
+    let field_names =
+        |object: &Value| -> Vec<String> { object.as_object().unwrap().keys().cloned().collect() };
+
+    for journal in &RELEASED_JOURNALS[7..] {
+        let map: Value = serde_json::from_str(journal).unwrap();
+        let old: Value = serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap();
+        let operation: Operation = serde_json::from_value(from_stored_form(old.clone())).unwrap();
+        let new = to_stored_form(serde_json::to_value(operation).unwrap());
+
+        for pointer in ["", "/memo", "/memo/recovery"] {
+            assert_eq!(
+                new.pointer(pointer).map(field_names),
+                old.pointer(pointer).map(field_names)
+            );
+        }
     }
 }

@@ -5,14 +5,11 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::decide::goal::Goal;
 use crate::decide::loss_token::LossToken;
-use crate::decide::operation::decide_operation;
-use crate::decide::operation::galera::recover::RecoverProcedure;
-use crate::decide::operation::lifecycle::task::Task;
+use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::{BootstrapChoice, Memo, RecoveryProgress};
 use crate::decide::operation::plan::{Decision, Plan};
+use crate::decide::operation::testing::NewOperation;
 use crate::decide::refusal::Refusal;
 use crate::decide::stop_record::BootstrapNode;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
@@ -30,9 +27,9 @@ const LOSS_TOKEN: &str = "db-2:unread:pv-2";
 
 /// A cluster in which no server runs. db-0 and db-1 were killed, and the files of db-2 could not be
 /// read.
-fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, Memo) {
+fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperation) {
     let mut snapshot = healthy_galera();
-    let mut memo = Memo::new(&snapshot);
+    let mut recovery = NewOperation::recovery(&snapshot);
     let disk = || -> Disk {
         let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].files.clone() else {
             panic!("files")
@@ -47,33 +44,29 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, Memo) {
         disk
     };
 
-    let choice = choice.map(|(ordinal, accepted)| BootstrapChoice {
-        ordinal: Ordinal(ordinal),
-        accepted_loss: accepted.map(|words| LossToken(words.to_owned())),
-    });
-    let data_directories = BTreeMap::from([(Ordinal(0), disk()), (Ordinal(1), disk())]);
-    let unreadable_directories = BTreeMap::from([(
+    if let Some((ordinal, accepted)) = choice {
+        recovery.choose(BootstrapChoice {
+            ordinal: Ordinal(ordinal),
+            accepted_loss: accepted.map(|words| LossToken(words.to_owned())),
+        });
+    }
+    recovery.volume_reads.data_directories =
+        BTreeMap::from([(Ordinal(0), disk()), (Ordinal(1), disk())]);
+    recovery.volume_reads.unreadable_directories = BTreeMap::from([(
         Ordinal(2),
         Why::Failed("its helper pod did not start".to_owned()),
     )]);
 
-    memo.recovery = RecoveryProgress {
-        choice,
-        data_directories,
-        unreadable_directories,
-        ..RecoveryProgress::default()
-    };
-
     snapshot.objects.stateful_set.replicas = 0;
-    memo.expected_ranges = vec![OrdinalRange::from_stateful_set(
+    recovery.expected_ranges = vec![OrdinalRange::from_stateful_set(
         &snapshot.objects.stateful_set,
     )];
     snapshot.members.clear();
-    (snapshot, memo)
+    (snapshot, recovery)
 }
 
-fn set_recovered_positions(memo: &mut Memo, seqnos: [u64; 2]) {
-    memo.recovery.recovered_positions = (0..2)
+fn set_recovered_positions(recovery: &mut NewOperation, seqnos: [u64; 2]) {
+    recovery.volume_reads.recovered_positions = (0..2)
         .map(|ordinal| {
             let position = GaleraPosition {
                 uuid: STATE_UUID,
@@ -91,29 +84,15 @@ fn set_recovered_positions(memo: &mut Memo, seqnos: [u64; 2]) {
         .collect();
 }
 
-fn expect_plan(snapshot: &Snapshot, memo: &Memo) -> Plan {
-    match decide_operation(
-        Goal::Bootstrap,
-        &Task::Recover(RecoverProcedure),
-        snapshot,
-        memo,
-    ) {
+fn expect_plan(snapshot: &Snapshot, recovery: &NewOperation) -> Plan {
+    match recovery.decide_next(snapshot) {
         Ok(Decision::Proceed(plan)) => plan,
         other => panic!("{other:?}"),
     }
 }
 
-fn expect_refusal(snapshot: &Snapshot, memo: &Memo) -> Refusal {
-    match decide_operation(
-        if memo.recovery.choice.is_some() {
-            Goal::Bootstrap
-        } else {
-            Goal::Recover
-        },
-        &Task::Recover(RecoverProcedure),
-        snapshot,
-        memo,
-    ) {
+fn expect_refusal(snapshot: &Snapshot, recovery: &NewOperation) -> Refusal {
+    match recovery.decide_next(snapshot) {
         Ok(Decision::Refuse(refusal)) => refusal,
         other => panic!("{other:?}"),
     }
@@ -129,8 +108,8 @@ fn suggested_commands_text(refusal: &Refusal) -> String {
 
 #[test]
 fn no_member_is_elected_while_data_is_unread_and_the_refusal_names_the_command() {
-    let (snapshot, mut memo) = crashed_cluster(None);
-    let refusal = expect_refusal(&snapshot, &memo);
+    let (snapshot, mut recovery) = crashed_cluster(None);
+    let refusal = expect_refusal(&snapshot, &recovery);
     assert_eq!(refusal.rule.code, "MDB723");
     assert!(
         refusal
@@ -146,8 +125,8 @@ fn no_member_is_elected_while_data_is_unread_and_the_refusal_names_the_command()
     );
 
     // A member that is known to be ahead is the better one to name.
-    set_recovered_positions(&mut memo, [57, 60]);
-    let refusal = expect_refusal(&snapshot, &memo);
+    set_recovered_positions(&mut recovery, [57, 60]);
+    let refusal = expect_refusal(&snapshot, &recovery);
     assert!(
         suggested_commands_text(&refusal)
             .contains(&format!("db-1\", \"--accept-data-loss={LOSS_TOKEN}")),
@@ -165,8 +144,8 @@ fn unreadable_data_is_given_up_only_by_its_own_token() {
         Some("db-2:unknown"),
         Some("db-2:unread:pv-2,pv-1"),
     ] {
-        let (snapshot, memo) = crashed_cluster(Some((0, accepted)));
-        let refusal = expect_refusal(&snapshot, &memo);
+        let (snapshot, recovery) = crashed_cluster(Some((0, accepted)));
+        let refusal = expect_refusal(&snapshot, &recovery);
         assert_eq!(refusal.rule.code, "MDB732", "{accepted:?}");
         assert!(
             refusal.evidence[0].contains("data that only db-2 may have"),
@@ -179,13 +158,13 @@ fn unreadable_data_is_given_up_only_by_its_own_token() {
         );
     }
 
-    let (snapshot, mut memo) = crashed_cluster(Some((0, Some(LOSS_TOKEN))));
+    let (snapshot, mut recovery) = crashed_cluster(Some((0, Some(LOSS_TOKEN))));
     assert_eq!(
-        step_ids(&expect_plan(&snapshot, &memo)),
+        step_ids(&expect_plan(&snapshot, &recovery)),
         ["recover positions"]
     );
-    set_recovered_positions(&mut memo, [60, 60]);
-    let election_plan = expect_plan(&snapshot, &memo);
+    set_recovered_positions(&mut recovery, [60, 60]);
+    let election_plan = expect_plan(&snapshot, &recovery);
     assert_eq!(
         (election_plan.steps[0].id.as_str(), &election_plan.losses),
         ("elect db-0", &vec![LossToken(LOSS_TOKEN.to_owned())])
@@ -216,45 +195,46 @@ fn unreadable_data_is_given_up_only_by_its_own_token() {
 #[test]
 fn the_loss_of_a_member_that_is_ahead_is_named_as_well() {
     let both = format!("db-1:58-60+{LOSS_TOKEN}");
-    let (snapshot, mut memo) = crashed_cluster(Some((0, Some(LOSS_TOKEN))));
-    set_recovered_positions(&mut memo, [57, 60]);
-    let refusal = expect_refusal(&snapshot, &memo);
+    let (snapshot, mut recovery) = crashed_cluster(Some((0, Some(LOSS_TOKEN))));
+    set_recovered_positions(&mut recovery, [57, 60]);
+    let refusal = expect_refusal(&snapshot, &recovery);
     assert!(
         refusal.rule.code == "MDB732" && suggested_commands_text(&refusal).contains(&both),
         "{refusal:?}"
     );
 
-    let (snapshot, mut memo) = crashed_cluster(Some((0, Some(&both))));
+    let (snapshot, mut recovery) = crashed_cluster(Some((0, Some(&both))));
     assert_eq!(
-        step_ids(&expect_plan(&snapshot, &memo)),
+        step_ids(&expect_plan(&snapshot, &recovery)),
         ["recover positions"]
     );
-    set_recovered_positions(&mut memo, [57, 60]);
-    assert_eq!(expect_plan(&snapshot, &memo).losses, [LossToken(both)]);
+    set_recovered_positions(&mut recovery, [57, 60]);
+    assert_eq!(expect_plan(&snapshot, &recovery).losses, [LossToken(both)]);
 
     // A token that names more than is lost was meant for another state.
-    set_recovered_positions(&mut memo, [60, 60]);
-    assert_eq!(expect_refusal(&snapshot, &memo).rule.code, "MDB732");
+    set_recovered_positions(&mut recovery, [60, 60]);
+    assert_eq!(expect_refusal(&snapshot, &recovery).rule.code, "MDB732");
 }
 
 #[test]
 fn an_unreadable_member_is_never_the_bootstrap_node() {
-    let (snapshot, memo) = crashed_cluster(Some((2, Some(LOSS_TOKEN))));
-    assert_eq!(expect_refusal(&snapshot, &memo).rule.code, "MDB731");
+    let (snapshot, recovery) = crashed_cluster(Some((2, Some(LOSS_TOKEN))));
+    assert_eq!(expect_refusal(&snapshot, &recovery).rule.code, "MDB731");
 }
 
 /// With a position of its own, the member might take an IST and keep rows that no other member has.
 #[test]
 fn an_unreadable_member_is_invalidated_before_it_starts() {
     for (bootstrap_node, marked_before) in [(0, "start db-2"), (1, "start db-2")] {
-        let (mut snapshot, mut memo) = crashed_cluster(Some((bootstrap_node, Some(LOSS_TOKEN))));
-        set_recovered_positions(&mut memo, [60, 60]);
-        memo.bootstrap_node = Some(BootstrapNode {
+        let (mut snapshot, mut recovery) =
+            crashed_cluster(Some((bootstrap_node, Some(LOSS_TOKEN))));
+        set_recovered_positions(&mut recovery, [60, 60]);
+        recovery.bootstrap().bootstrap_node = Some(BootstrapNode {
             ordinal: Ordinal(bootstrap_node),
             state_uuid: STATE_UUID,
         });
 
-        let steps = expect_plan(&snapshot, &memo);
+        let steps = expect_plan(&snapshot, &recovery);
         let steps = step_ids(&steps);
         let mark = steps
             .iter()
@@ -272,10 +252,10 @@ fn an_unreadable_member_is_invalidated_before_it_starts() {
             panic!("known")
         };
         claims.retain(|claim| claim.name != "data-db-2");
-        assert!(!step_ids(&expect_plan(&snapshot, &memo)).contains(&"mark db-2"));
+        assert!(!step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2"));
 
         // An unknown PVC may still exist.
         snapshot.objects.claims = Fact::Unknown(Why::NotAsked);
-        assert!(step_ids(&expect_plan(&snapshot, &memo)).contains(&"mark db-2"));
+        assert!(step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2"));
     }
 }

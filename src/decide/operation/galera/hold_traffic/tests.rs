@@ -60,14 +60,14 @@ fn only_the_governing_service_may_route_to_a_pod_that_is_not_ready() {
 #[test]
 fn the_operation_pauses_only_once() {
     let snapshot = healthy_galera();
-    let mut memo = Memo::new(&snapshot);
+    let mut recovery = RecoveryProgress::default();
     assert_eq!(
-        pause_for_data_check_step(&snapshot, &memo, Ordinal(1)),
+        pause_for_data_check_step(&snapshot, &recovery, Ordinal(1)),
         None
     );
 
-    memo.recovery.holds_traffic = true;
-    let step = pause_for_data_check_step(&snapshot, &memo, Ordinal(1)).unwrap();
+    recovery.holds_traffic = true;
+    let step = pause_for_data_check_step(&snapshot, &recovery, Ordinal(1)).unwrap();
     assert!(
         step.action
             == Action::PauseForDataCheck {
@@ -77,9 +77,9 @@ fn the_operation_pauses_only_once() {
         "{step:?}"
     );
 
-    memo.recovery.has_paused_for_data_check = true;
+    recovery.has_paused_for_data_check = true;
     assert_eq!(
-        pause_for_data_check_step(&snapshot, &memo, Ordinal(1)),
+        pause_for_data_check_step(&snapshot, &recovery, Ordinal(1)),
         None
     );
 }

@@ -7,9 +7,11 @@ use crate::model::wsrep::ViewMember;
 fn refusal_code(change: impl Fn(&mut Snapshot)) -> Option<&'static str> {
     let mut snapshot = healthy_galera();
     change(&mut snapshot);
-    let mut memo = Memo::new(&snapshot);
-    memo.recovery.outside_members = record_last_view(&snapshot);
-    recovery_obstacle(&snapshot, &memo).map(|refusal| refusal.rule.code)
+    let recovery = RecoveryProgress {
+        outside_members: record_last_view(&snapshot),
+        ..RecoveryProgress::default()
+    };
+    recovery_obstacle(&snapshot, &Memo::new(&snapshot), &recovery).map(|refusal| refusal.rule.code)
 }
 
 #[test]

@@ -28,15 +28,17 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use crate::decide::goal::Goal;
-use crate::decide::operation::checks::gates::{check_external_changes, should_delete_pod};
+use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::galera::abort::plan_bootstrap_abort;
+use crate::decide::operation::galera::bootstrap_sequence::check_changes_during_bootstrap;
+use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::galera::trial_start;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
-use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::stop_record::ClusterStopRecord;
 
@@ -71,7 +73,7 @@ enum PhysicalRestorePhase {
 }
 
 /// What the journal stores about a physical restore.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PhysicalRestore {
     pub point: RestorePoint,
@@ -89,6 +91,8 @@ pub struct PhysicalRestore {
     /// The server that had every transaction, if that is known.
     #[serde(rename = "newest")]
     most_advanced_server: Option<Ordinal>,
+    /// How far the start of a Galera cluster on the new data has come.
+    pub bootstrap: BootstrapProgress,
 }
 
 impl PhysicalRestore {
@@ -121,6 +125,7 @@ impl PhysicalRestore {
             phase: PhysicalRestorePhase::NotStarted,
             archive_count: 0,
             most_advanced_server,
+            bootstrap: BootstrapProgress::default(),
         };
 
         Ok(
@@ -210,6 +215,7 @@ impl PhysicalRestore {
         if self.phase < PhysicalRestorePhase::BackupStaged {
             if self.roles.is_galera
                 && memo.original_range.replicas > 1
+                && self.bootstrap.trial_result.is_none()
                 && !manager::manager_bootstraps(snapshot)
             {
                 steps.extend(trial_start::trial_step_if_required(
@@ -265,8 +271,8 @@ impl PhysicalRestore {
     /// The steps that read, archive and replace the data directories.
     fn replacement_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         // After a change of the StatefulSet, servers may have run, and clients may have written.
-        let is_current =
-            memo.recovery.generation_when_read == Some(snapshot.objects.stateful_set.generation);
+        let is_current = memo.volume_reads.generation_when_read
+            == Some(snapshot.objects.stateful_set.generation);
         let phase = if is_current {
             self.phase
         } else {
@@ -327,10 +333,11 @@ impl PhysicalRestore {
             || self.phase >= PhysicalRestorePhase::StateFilesRead
             || manager::declared_mode(snapshot).is_some();
         if is_kind_known {
-            self.roles.forecast_start_steps(snapshot, memo, current)
+            self.roles
+                .forecast_start_steps(snapshot, memo, &self.bootstrap, current)
         } else {
             self.roles
-                .forecast_for_any_topology(snapshot, memo, current)
+                .forecast_for_any_topology(snapshot, memo, &self.bootstrap, current)
         }
     }
 
@@ -485,7 +492,7 @@ fn stop_all_servers_steps(
 
 impl Procedure for PhysicalRestore {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        if let Some(decision) = check_external_changes(snapshot, memo) {
+        if let Some(decision) = check_changes_during_bootstrap(snapshot, memo, &self.bootstrap) {
             return Ok(decision);
         }
 
@@ -495,13 +502,17 @@ impl Procedure for PhysicalRestore {
             }
             return Ok(self
                 .roles
-                .decide_start(snapshot, memo)?
+                .decide_start(snapshot, memo, &self.bootstrap)?
                 .with_steps_appended(self.final_steps(snapshot, memo)));
         }
 
-        if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?
-            .or_else(|| trial_start::refuse_after_failed_trial(snapshot, memo, Goal::Stop))
-        {
+        if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
+            trial_start::refuse_after_failed_trial(
+                snapshot,
+                self.bootstrap.trial_result.as_ref(),
+                Goal::Stop,
+            )
+        }) {
             return Ok(Decision::Refuse(refusal));
         }
         let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
@@ -587,7 +598,7 @@ impl Procedure for PhysicalRestore {
                 includes_archives: true,
             },
         );
-        plan_revert(snapshot, memo, begun, false).with_steps_appended(
+        plan_bootstrap_abort(snapshot, memo, &self.bootstrap, begun).with_steps_appended(
             (self.phase < PhysicalRestorePhase::ClaimsDeleted).then_some(release),
         )
     }
@@ -635,17 +646,24 @@ impl Procedure for PhysicalRestore {
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        self.bootstrap.record_step_start(step);
         if self.phase == PhysicalRestorePhase::DataReplaced && FormerRoles::is_start_step(step) {
             self.phase = PhysicalRestorePhase::ServersStarting;
         }
     }
 
-    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+    fn forget_failures(&mut self) {
+        self.bootstrap.forget_failures();
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
+        self.bootstrap.record_result(action, results, is_aborting);
+
         match action {
             Action::ReadDataDirectories { .. }
                 if self.phase < PhysicalRestorePhase::ServersStarting =>
             {
-                self.record_state_files(&learned.data_directories);
+                self.record_state_files(&results.data_directories);
             }
             Action::PhysicalRestoreStep { action, .. } => {
                 self.archive_count +=

@@ -13,13 +13,13 @@ use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, second_cluster_refusal,
     steps_to_repeat_election,
 };
+use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::galera::recover;
 use crate::decide::operation::galera::single_member::is_single_member;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::{Memo, RecoveryProgress};
+use crate::decide::operation::plan::memo::{Memo, VolumeReads};
 use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Step};
-use crate::decide::operation::procedure::Procedure as _;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::stop_record::BootstrapNode;
@@ -67,10 +67,11 @@ impl FormerRoles {
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
+        progress: &BootstrapProgress,
         current: OrdinalRange,
     ) -> Vec<Step> {
         let steps = if self.is_galera {
-            self.bootstrap_steps(snapshot, memo, current)
+            self.bootstrap_steps(snapshot, memo, progress, current)
         } else {
             vec![start_all_servers_step(memo, current)]
         };
@@ -84,9 +85,10 @@ impl FormerRoles {
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
+        progress: &BootstrapProgress,
         current: OrdinalRange,
     ) -> Vec<Step> {
-        let mut steps = self.bootstrap_steps(snapshot, memo, current);
+        let mut steps = self.bootstrap_steps(snapshot, memo, progress, current);
         for step in &mut steps {
             step.description = if Self::is_start_step(step) {
                 format!(
@@ -106,6 +108,7 @@ impl FormerRoles {
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
+        progress: &BootstrapProgress,
         current: OrdinalRange,
     ) -> Vec<Step> {
         let bootstrap_node = BootstrapNode {
@@ -118,7 +121,7 @@ impl FormerRoles {
         );
 
         let mut steps = Vec::new();
-        if memo.bootstrap_node.is_none() {
+        if progress.bootstrap_node.is_none() {
             steps.push(Step::new(
                 START_STEP_ID,
                 description,
@@ -128,6 +131,7 @@ impl FormerRoles {
         steps.extend(bootstrap_sequence_steps(
             snapshot,
             &without_state_files(memo),
+            progress,
             bootstrap_node,
             current,
         ));
@@ -135,10 +139,16 @@ impl FormerRoles {
     }
 
     /// Decides what to do once the first start step has begun.
-    pub(super) fn decide_start(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+    pub(super) fn decide_start(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        progress: &BootstrapProgress,
+    ) -> Result<Decision, Why> {
         let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
         let plan_whole_start = || {
-            Decision::Done.with_steps_appended(self.forecast_start_steps(snapshot, memo, current))
+            Decision::Done
+                .with_steps_appended(self.forecast_start_steps(snapshot, memo, progress, current))
         };
 
         if !self.is_galera {
@@ -152,24 +162,25 @@ impl FormerRoles {
 
         // The bootstrap pod has ended early, and clients may have written: from then on this is a
         // recovery (safety A8).
-        if memo.recovery.belongs_to_recovery() {
-            return recover::RecoverProcedure.decide(snapshot, memo);
+        if progress.recovery.has_begun() {
+            return recover::decide_recovery(snapshot, memo, progress);
         }
         if let Some(stray) = &memo.second_cluster_step {
             return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
         }
 
         Ok(
-            match memo.bootstrap_node.and_then(|bootstrap_node| {
+            match progress.bootstrap_node.and_then(|bootstrap_node| {
                 decide_after_bootstrap(
                     snapshot,
                     &without_state_files(memo),
+                    progress,
                     bootstrap_node,
                     current,
                 )
             }) {
                 Some(decision) => decision,
-                None if memo.has_bootstrapped => {
+                None if progress.has_bootstrapped => {
                     Decision::Done.with_steps_appended(steps_to_repeat_election(memo, None))
                 }
                 None => plan_whole_start(),
@@ -319,7 +330,7 @@ fn without_state_files(memo: &Memo) -> Memo {
         memo.clone()
     } else {
         Memo {
-            recovery: RecoveryProgress::default(),
+            volume_reads: VolumeReads::default(),
             ..memo.clone()
         }
     }

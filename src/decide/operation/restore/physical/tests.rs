@@ -98,7 +98,7 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
 
         snapshot.members.clear();
         snapshot.objects.stateful_set.replicas = 0;
-        (memo.expected_ranges, memo.recovery.generation_when_read) = (
+        (memo.expected_ranges, memo.volume_reads.generation_when_read) = (
             vec![memo.original_range.with_replicas(0)],
             Some(snapshot.objects.stateful_set.generation),
         );
@@ -132,7 +132,7 @@ fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name
     (
         restore.phase,
         restore.archive_count,
-        memo.recovery.generation_when_read,
+        memo.volume_reads.generation_when_read,
     ) = (
         PhysicalRestorePhase::DataArchived,
         1,

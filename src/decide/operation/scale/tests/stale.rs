@@ -90,7 +90,7 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
         .cluster_state_uuid;
     for ordinal in [3, 4] {
         new_scale
-            .recovery
+            .volume_reads
             .data_directories
             .insert(Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1)));
     }
@@ -110,7 +110,7 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
 
     // The position of a server that was killed is known only after a recovery.
     new_scale
-        .recovery
+        .volume_reads
         .data_directories
         .insert(Ordinal(4), disk_stopped_at(state_uuid, None));
     assert_eq!(
@@ -127,7 +127,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         .cluster_state_uuid;
     let mut new_scale =
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
-    new_scale.recovery.data_directories = [3, 4]
+    new_scale.volume_reads.data_directories = [3, 4]
         .map(|ordinal| (Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1))))
         .into_iter()
         .collect::<BTreeMap<_, _>>();
@@ -155,7 +155,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
 
     let foreign = Uuid::from_u128(9);
     new_scale
-        .recovery
+        .volume_reads
         .data_directories
         .insert(Ordinal(4), disk_stopped_at(foreign, Some(7)));
     let accepted_text = format!("db-4:{foreign}:7");
@@ -193,7 +193,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         safe_to_bootstrap: Some(true),
     });
     new_scale
-        .recovery
+        .volume_reads
         .data_directories
         .insert(Ordinal(4), last_of_component);
     let refused = next_plan(&snapshot, &new_scale).unwrap_err();
@@ -230,7 +230,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
     assert_eq!(next_plan(&snapshot, &new_scale).unwrap().losses, losses);
 
     new_scale
-        .recovery
+        .volume_reads
         .data_directories
         .insert(Ordinal(4), disk_stopped_at(state_uuid, Some(u64::MAX - 1)));
     for volumes in [ExistingVolumePolicy::Reuse, ExistingVolumePolicy::Prune] {
@@ -301,7 +301,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     let mut new_scale =
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
     for ordinal in [3, 4] {
-        new_scale.recovery.data_directories.insert(
+        new_scale.volume_reads.data_directories.insert(
             Ordinal(ordinal),
             disk_stopped_at(Uuid::from_u128(9), Some(7)),
         );

@@ -1,6 +1,7 @@
 use super::*;
+use crate::decide::operation::lifecycle::task::Task;
 
-/// A variant that is missing from `STORED_TASK_NAMES` would be lost when a journal is read.
+/// A variant that is missing from both lists would be lost when a journal is read.
 #[test]
 fn every_task_is_found_in_a_journal() {
     let message = serde_json::from_value::<Task>(json!("?"))
@@ -14,5 +15,6 @@ fn every_task_is_found_in_a_journal() {
         .filter(has_data)
         .collect();
 
-    assert_eq!(variants, STORED_TASK_NAMES, "{message}");
+    let listed = [INLINE_TASKS.as_slice(), NESTED_TASKS.as_slice()].concat();
+    assert_eq!(variants, listed, "{message}");
 }

@@ -4,6 +4,7 @@
 //! start script. If such a member is elected, its bootstrap pod takes the host name of the first
 //! ordinal, and still uses the volume of the elected member.
 
+use super::progress::{BootstrapProgress, RecoveryProgress};
 use std::time::Duration;
 
 use crate::decide::helper::TrialResult;
@@ -27,24 +28,24 @@ const INIT_CONTAINER_TIMEOUT: Duration = Duration::from_secs(120);
 pub fn decide_after_trial_start(
     snapshot: &Snapshot,
     memo: &Memo,
+    recovery: &RecoveryProgress,
     elected: Ordinal,
 ) -> Option<Decision> {
-    let trial = memo.recovery.elected_trial_result.as_ref();
-    let (cause, is_certain) = match trial.filter(|_| memo.recovery.borrowed_host.is_none())? {
+    let trial = recovery.elected_trial_result.as_ref();
+    let (cause, is_certain) = match trial.filter(|_| recovery.borrowed_host.is_none())? {
         TrialResult::OptionRead => return None,
         TrialResult::OptionNotRead(cause) | TrialResult::InitFailed(cause) => (cause, true),
         TrialResult::Inconclusive(cause) => (cause, false),
     };
 
-    if let Some(host) = host_to_borrow(snapshot, memo, elected) {
+    if let Some(host) = host_to_borrow(snapshot, memo, recovery, elected) {
         return Some(plan_host_name_borrowing(snapshot, elected, host, cause));
     }
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(elected);
     let first_pod = snapshot.pod_name(Ordinal(memo.original_range.start));
-    let replicas_flag = memo
-        .recovery
+    let replicas_flag = recovery
         .requested_members
         .map(|members| format!(" --replicas {members}"));
     let advice = format!(
@@ -65,6 +66,7 @@ pub fn decide_after_trial_start(
 pub fn decide_after_blocked_start(
     snapshot: &Snapshot,
     memo: &Memo,
+    recovery: &RecoveryProgress,
     elected: Ordinal,
     pod: &Pod,
 ) -> Option<Decision> {
@@ -79,7 +81,7 @@ pub fn decide_after_blocked_start(
 
     let cause =
         container.describe_as_init() + &failure_log_suffix(snapshot, elected, &container.name);
-    let host = host_to_borrow(snapshot, memo, elected);
+    let host = host_to_borrow(snapshot, memo, recovery, elected);
     if let Some(host) = host.filter(|_| has_failed || is_overdue) {
         return Some(plan_host_name_borrowing(snapshot, elected, host, &cause));
     }
@@ -100,8 +102,12 @@ pub fn decide_after_blocked_start(
 }
 
 /// Whether another recovery would end in the same way, unless the pod template is changed.
-pub fn requires_template_change(snapshot: &Snapshot, memo: &Memo) -> bool {
-    let Some(elected) = memo.bootstrap_node.map(|node| node.ordinal) else {
+pub fn requires_template_change(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+) -> bool {
+    let Some(elected) = progress.bootstrap_node.map(|node| node.ordinal) else {
         return false;
     };
 
@@ -110,21 +116,26 @@ pub fn requires_template_change(snapshot: &Snapshot, memo: &Memo) -> bool {
         .get(&elected)
         .and_then(|member| member.pod.as_ref());
     let decision = match pod {
-        Some(pod) => decide_after_blocked_start(snapshot, memo, elected, pod),
-        None => decide_after_trial_start(snapshot, memo, elected),
+        Some(pod) => decide_after_blocked_start(snapshot, memo, &progress.recovery, elected, pod),
+        None => decide_after_trial_start(snapshot, memo, &progress.recovery, elected),
     };
     matches!(decision, Some(Decision::Refuse(_)))
 }
 
 /// The ordinal whose host name the bootstrap pod can take. The StatefulSet must run neither that
 /// ordinal nor the elected one until the bootstrap pod has ended, so a third member is required.
-fn host_to_borrow(snapshot: &Snapshot, memo: &Memo, elected: Ordinal) -> Option<Ordinal> {
+fn host_to_borrow(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    recovery: &RecoveryProgress,
+    elected: Ordinal,
+) -> Option<Ordinal> {
     let first_ordinal = Ordinal(memo.original_range.start);
     let name_selects_data = snapshot.objects.stateful_set.layout.has_subpath_per_pod;
 
     let is_possible = elected != first_ordinal
         && memo.original_range.replicas >= 3
-        && memo.recovery.borrowed_host.is_none()
+        && recovery.borrowed_host.is_none()
         && !name_selects_data
         && !manager::manager_bootstraps(snapshot);
     is_possible.then_some(first_ordinal)

@@ -1,0 +1,60 @@
+//! Aborts a start, a recovery or a physical restore before the bootstrap.
+
+use crate::model::snapshot::Snapshot;
+
+use super::progress::{BootstrapProgress, RecoveryProgress};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, StartedStep, Step};
+use crate::decide::operation::procedure::undo::{GaleraRevert, plan_galera_revert};
+
+/// Decides what to revert next.
+pub fn plan_bootstrap_abort(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    started_steps: &[StartedStep],
+) -> Decision {
+    let galera = GaleraRevert {
+        state_uuid: progress.bootstrap_node.map(|node| node.state_uuid),
+        has_stopped_members: false,
+        grastate_steps: steps_to_restore_grastates(snapshot, &progress.recovery, started_steps),
+    };
+    plan_galera_revert(snapshot, memo, started_steps, galera)
+}
+
+/// The steps that restore changed state files, before a server may start on them.
+fn steps_to_restore_grastates(
+    snapshot: &Snapshot,
+    recovery: &RecoveryProgress,
+    started_steps: &[StartedStep],
+) -> Vec<Step> {
+    let written = started_steps
+        .iter()
+        .filter(|step| !step.is_reversal)
+        .filter_map(|step| match &step.undo_action {
+            Some(Action::WriteGrastate {
+                ordinal,
+                datadir,
+                change,
+            }) => Some((*ordinal, datadir, change)),
+            _ => None,
+        });
+
+    let unrestored = written.filter(|(ordinal, ..)| !recovery.restored_grastates.contains(ordinal));
+    unrestored
+        .map(|(ordinal, datadir, change)| {
+            let pod = snapshot.pod_name(ordinal);
+            let action = Action::WriteGrastate {
+                ordinal,
+                datadir: datadir.clone(),
+                change: change.clone(),
+            };
+            Step::new(
+                format!("put back grastate.dat of {pod}"),
+                format!("restore grastate.dat of {pod}"),
+                action,
+            )
+        })
+        .collect()
+}

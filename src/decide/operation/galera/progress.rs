@@ -1,0 +1,229 @@
+//! What the journal stores about the way from a stopped Galera cluster to a running one. `start`,
+//! the recovery and the physical restore each own such a record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::helper::TrialResult;
+use crate::model::names::Ordinal;
+use crate::model::outside::OutsideRecord;
+
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
+
+/// How far the bootstrap of a Galera cluster has come.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BootstrapProgress {
+    /// `None` until the election. `start` takes it from the record of the stop.
+    #[serde(default)]
+    #[serde(rename = "founder")]
+    pub bootstrap_node: Option<BootstrapNode>,
+    /// For `start`: the state files of the members, as recorded at the stop or as read since.
+    #[serde(default)]
+    #[serde(rename = "closed")]
+    pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
+    /// For `start`: the recorded state file of the member that stopped last.
+    #[serde(default)]
+    #[serde(rename = "stoppedAt")]
+    pub last_stopped_grastate: Option<StoppedGrastate>,
+    /// A server was started on the bootstrap node's files, so what was read from them is outdated.
+    #[serde(default, rename = "founded")]
+    pub has_bootstrapped: bool,
+    /// The bootstrap pod has ended once, and all data directories were read again for a new
+    /// election (safety A8).
+    #[serde(default)]
+    #[serde(rename = "begunAgain")]
+    pub has_discarded_election: bool,
+    /// Joiners that were restarted once because their first start failed.
+    #[serde(default)]
+    #[serde(rename = "restarted")]
+    pub restarted_joiners: BTreeSet<Ordinal>,
+    /// The result of the trial start, if one was made.
+    #[serde(default)]
+    #[serde(rename = "trial")]
+    pub trial_result: Option<TrialResult>,
+    /// A `gvwstate.dat` that names only the single member was written.
+    #[serde(default)]
+    #[serde(rename = "formed")]
+    pub has_written_gvwstate: bool,
+    /// Any bootstrap continues as a recovery if its bootstrap pod ends too early (safety A8).
+    #[serde(default)]
+    pub recovery: RecoveryProgress,
+}
+
+impl BootstrapProgress {
+    /// Whether this is a recovery that has not elected a bootstrap node yet.
+    #[must_use]
+    pub const fn is_recovery_before_election(&self) -> bool {
+        self.recovery.has_begun() && self.bootstrap_node.is_none()
+    }
+
+    /// Whether this is a recovery that has not started any server yet.
+    #[must_use]
+    pub const fn is_recovery_before_bootstrap(&self) -> bool {
+        self.recovery.has_begun() && !self.has_bootstrapped
+    }
+
+    pub fn record_step_start(&mut self, step: &Step) {
+        match &step.action {
+            Action::DeletePods { ordinals } if step.skips_confirmation => {
+                self.restarted_joiners.extend(ordinals);
+            }
+            // From now on the server in the bootstrap pod writes, so the state file that was read
+            // is outdated.
+            Action::CreateBootstrapPod { ordinal, .. } => {
+                self.stopped_grastates.remove(ordinal);
+                self.has_bootstrapped = true;
+            }
+            _ => {}
+        }
+    }
+
+    pub fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
+        self.stopped_grastates
+            .extend(results.stopped_grastates.clone());
+        self.recovery
+            .outside_members
+            .volumes
+            .extend(results.outside_volumes.clone());
+
+        match action {
+            // The only trial that follows a successful one is that of the elected member.
+            Action::TrialStart { .. }
+                if self.recovery.has_begun()
+                    && self.trial_result == Some(TrialResult::OptionRead) =>
+            {
+                self.recovery
+                    .elected_trial_result
+                    .clone_from(&results.trial_result);
+            }
+            Action::TrialStart { .. } => self.trial_result.clone_from(&results.trial_result),
+            Action::ElectBootstrapNode { bootstrap_node } => {
+                self.bootstrap_node = Some(*bootstrap_node);
+            }
+            Action::DiscardElection { .. } => {
+                self.has_bootstrapped = false;
+                self.has_discarded_election = true;
+            }
+            // No server has run in the bootstrap pod, so the election still holds.
+            Action::BorrowHostName { host, .. } => {
+                self.recovery.borrowed_host = Some(*host);
+                self.has_bootstrapped = false;
+            }
+            Action::WriteGrastate { ordinal, .. } if is_aborting => {
+                self.recovery.restored_grastates.insert(*ordinal);
+            }
+            Action::WriteGvwstate { .. } => self.has_written_gvwstate = true,
+            Action::PauseForDataCheck { .. } => self.recovery.has_paused_for_data_check = true,
+            _ => {}
+        }
+    }
+
+    /// Forgets the failed trials and the failed bootstrap, so that they are tried again.
+    pub fn forget_failures(&mut self) {
+        self.has_discarded_election = false;
+        self.trial_result
+            .take_if(|trial| *trial != TrialResult::OptionRead);
+        self.recovery
+            .elected_trial_result
+            .take_if(|trial| *trial != TrialResult::OptionRead);
+    }
+
+    /// Discards the election and what it was based on. From `now` on, this is a recovery.
+    pub fn discard_election(&mut self, now: Timestamp) {
+        self.stopped_grastates.clear();
+        self.bootstrap_node = None;
+        self.recovery = self.recovery.without_results(now);
+    }
+}
+
+/// The settings of a Galera recovery, and how far it has come.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryProgress {
+    /// The bootstrap node that the user has chosen. `None`: a node is elected.
+    #[serde(default)]
+    pub choice: Option<BootstrapChoice>,
+    /// The members had time to find each other again, and did not.
+    #[serde(default)]
+    #[serde(rename = "waited")]
+    pub has_waited_for_quorum: bool,
+    /// When the recovery began, if the members were proven dead at that time. Their containers keep
+    /// restarting, and may still find each other.
+    #[serde(default)]
+    #[serde(rename = "began")]
+    pub began_at: Option<Timestamp>,
+    /// `--hold-traffic`: clients are kept away from the bootstrap pod, and the user checks its data
+    /// before others join (safety A10).
+    #[serde(default)]
+    #[serde(rename = "holds")]
+    pub holds_traffic: bool,
+    /// The operation has paused for `--hold-traffic`. A user who resumes it has checked the data.
+    #[serde(default)]
+    #[serde(rename = "held")]
+    pub has_paused_for_data_check: bool,
+    /// Members whose `grastate.dat` was restored.
+    #[serde(default)]
+    #[serde(rename = "restored")]
+    pub restored_grastates: BTreeSet<Ordinal>,
+    /// The number of members that the user gave, if the recovery began with a StatefulSet that was
+    /// scaled to 0.
+    #[serde(default)]
+    #[serde(rename = "members")]
+    pub requested_members: Option<u32>,
+    #[serde(default, skip_serializing_if = "OutsideRecord::is_empty")]
+    #[serde(rename = "outside")]
+    pub outside_members: OutsideRecord,
+    /// The result of the elected member's trial start. [`BootstrapProgress::trial_result`] holds
+    /// that of the first ordinal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "electedTrial")]
+    pub elected_trial_result: Option<TrialResult>,
+    /// The ordinal whose host name the bootstrap pod has, if not its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "host")]
+    pub borrowed_host: Option<Ordinal>,
+}
+
+impl RecoveryProgress {
+    /// A copy that keeps the user's settings and drops all results. Servers without quorum get time
+    /// to find each other once more.
+    fn without_results(&self, now: Timestamp) -> Self {
+        let choice = self.choice.clone();
+        let requested_members = self.requested_members;
+        Self {
+            choice,
+            requested_members,
+            began_at: Some(now),
+            holds_traffic: self.holds_traffic,
+            outside_members: OutsideRecord {
+                volumes: BTreeMap::new(),
+                ..self.outside_members.clone()
+            },
+            ..Self::default()
+        }
+    }
+
+    /// Whether the operation is a recovery. A start or a physical restore becomes one when its
+    /// election is discarded.
+    #[must_use]
+    pub const fn has_begun(&self) -> bool {
+        self.began_at.is_some() || self.has_waited_for_quorum
+    }
+}
+
+/// The bootstrap node that the user chose, and the loss that was accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BootstrapChoice {
+    pub ordinal: Ordinal,
+    #[serde(default)]
+    #[serde(rename = "accepted")]
+    pub accepted_loss: Option<LossToken>,
+}
