@@ -50,7 +50,7 @@ impl StepExecutor<'_> {
             )
             .await?;
             let new_claim = build_claim_manifest(self.set_json, template, &pod, &model_claim, mark)
-                .map_err(ChangeFailure::Rejected)?;
+                .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
             let name = format!("{template}-{pod}");
             let stored = match create_object(
                 self.api,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
+use crate::decide::wait_reason::WaitReason;
 use crate::model::galera::{GaleraComponents, OtherMemberKind};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -19,7 +20,7 @@ pub fn verify_component(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     verify_component_allowing(snapshot, members, state_uuid, |_| false)
 }
 
@@ -32,7 +33,7 @@ pub fn verify_component_allowing_arbitrator(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     verify_component_allowing(snapshot, members, state_uuid, |kind| {
         kind == OtherMemberKind::Arbitrator
     })
@@ -46,7 +47,7 @@ pub fn verify_component_allowing_outsiders(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     verify_component_allowing(snapshot, members, state_uuid, |kind| {
         matches!(
             kind,
@@ -60,7 +61,7 @@ fn verify_component_allowing(
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
     is_allowed: fn(OtherMemberKind) -> bool,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     for ordinal in members {
         verify_member_synced(snapshot, *ordinal, state_uuid)?;
     }
@@ -68,7 +69,9 @@ fn verify_component_allowing(
     let groups = GaleraComponents::from_snapshot(snapshot);
     let primaries: Vec<_> = groups.primary_components().collect();
     let [component] = primaries[..] else {
-        return Err("the members do not see each other in one primary component yet".to_owned());
+        return Err(WaitReason::new(
+            "the members do not see each other in one primary component yet",
+        ));
     };
 
     if let Some(other) = component
@@ -76,7 +79,7 @@ fn verify_component_allowing(
         .iter()
         .find(|other| !is_allowed(other.kind))
     {
-        return Err(match other.kind {
+        return Err(WaitReason::new(match other.kind {
             OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
             OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
                 format!(
@@ -90,7 +93,7 @@ fn verify_component_allowing(
                     other.name, other.address
                 )
             }
-        });
+        }));
     }
 
     if component.ordinals == *members {
@@ -104,11 +107,11 @@ fn verify_component_allowing(
         };
         let unexpected = names(component.ordinals.difference(members).collect());
         let missing = names(members.difference(&component.ordinals).collect());
-        Err(if unexpected.is_empty() {
+        Err(WaitReason::new(if unexpected.is_empty() {
             format!("{missing} is not in the primary component")
         } else {
             format!("{unexpected} has not left yet")
-        })
+        }))
     }
 }
 
@@ -121,41 +124,48 @@ pub fn verify_member_synced(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     state_uuid: Uuid,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(ordinal);
     let member = snapshot
         .members
         .get(&ordinal)
-        .ok_or_else(|| format!("{name} has no pod yet"))?;
+        .ok_or_else(|| WaitReason::new(format!("{name} has no pod yet")))?;
     // The bootstrap pod's name differs from that of the member whose volume it uses.
     let name = member.pod.as_ref().map_or(name, |pod| pod.name.clone());
     let server = member
         .server
         .known()
-        .map_err(|why| format!("{name}: {why}"))?;
+        .map_err(|why| WaitReason::new(format!("{name}: {why}")))?;
     let galera = server
         .galera
         .as_ref()
-        .ok_or_else(|| format!("{name} runs without Galera"))?;
+        .ok_or_else(|| WaitReason::new(format!("{name} runs without Galera")))?;
 
     let status = &galera.status;
     if status.cluster_status != ClusterStatus::Primary {
-        return Err(format!("{name} is in no primary component"));
+        return Err(WaitReason::new(format!(
+            "{name} is in no primary component"
+        )));
     }
     if status.cluster_state_uuid != state_uuid || status.local_state_uuid != state_uuid {
-        return Err(format!(
+        return Err(WaitReason::new(format!(
             "{name} has the state UUID {}, not {state_uuid}",
             status.cluster_state_uuid
-        ));
+        )));
     }
     if status.local_state != LocalState::Synced || !status.is_ready {
-        return Err(format!("{name} is {}", status.state_comment));
+        return Err(WaitReason::new(format!(
+            "{name} is {}",
+            status.state_comment
+        )));
     }
     if status.evs_state.as_deref() != Some("OPERATIONAL") {
-        return Err(format!("{name} is negotiating the membership of the group"));
+        return Err(WaitReason::new(format!(
+            "{name} is negotiating the membership of the group"
+        )));
     }
     if galera.desync || status.desync_count.is_some_and(|count| count > 0) {
-        return Err(format!("{name} is desynced"));
+        return Err(WaitReason::new(format!("{name} is desynced")));
     }
 
     Ok(())

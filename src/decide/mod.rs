@@ -30,6 +30,7 @@ pub mod verdict;
 pub mod versions;
 pub mod volumes;
 pub mod wait_condition;
+pub mod wait_reason;
 
 pub use exit::{MissingFact, MissingFacts, missing_facts, verdict_exit_code};
 pub use verdict::{ClusterState, Verdict, compute_verdict};

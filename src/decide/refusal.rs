@@ -4,6 +4,7 @@ mod commands;
 
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+use crate::model::fact::Why;
 
 /// Why a command refuses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,5 +93,37 @@ impl Refusal {
     pub fn suggest_plugin(mut self, arguments: &str) -> Self {
         self.suggested_commands.push(NextCommand::plugin(arguments));
         self
+    }
+}
+
+/// Why a check did not pass: it has found a reason to refuse, or lacks a fact.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CheckFailure {
+    Refused(Refusal),
+    Unknown(Why),
+}
+
+impl CheckFailure {
+    /// The refusal, for a caller that passes only an unknown fact on as an error.
+    ///
+    /// # Errors
+    /// The check lacks a fact.
+    pub fn into_refusal(self) -> Result<Refusal, Why> {
+        match self {
+            Self::Refused(refusal) => Ok(refusal),
+            Self::Unknown(why) => Err(why),
+        }
+    }
+}
+
+impl From<Refusal> for CheckFailure {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Why> for CheckFailure {
+    fn from(why: Why) -> Self {
+        Self::Unknown(why)
     }
 }

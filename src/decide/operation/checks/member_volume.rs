@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use crate::decide::data_volume::data_node;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::volumes as rules;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Claim, NodeReady, OUT_OF_SERVICE_TAINT};
 use crate::model::member_lookup::member_pod;
@@ -73,7 +74,7 @@ fn member_nodes(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Wh
 pub fn ensure_volume_reachable(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-) -> Result<Result<ClaimUids, Refusal>, Why> {
+) -> Result<ClaimUids, CheckFailure> {
     let name = snapshot.pod_name(ordinal);
     // Without permission to read nodes, a lost node shows only as a helper pod that cannot be
     // scheduled.
@@ -96,7 +97,9 @@ pub fn ensure_volume_reachable(
                 );
                 let refusal =
                     Refusal::new(&rules::NODE_UNAVAILABLE, summary).with_evidence([proof]);
-                return Ok(Err(refusal.suggest_kubectl(&format!("describe pod {name}"))));
+                return Err(refusal
+                    .suggest_kubectl(&format!("describe pod {name}"))
+                    .into());
             }
             NodeAvailability::Lost(proof) => {
                 let summary = format!(
@@ -104,22 +107,19 @@ pub fn ensure_volume_reachable(
                 );
                 let refusal =
                     Refusal::new(&rules::NODE_UNAVAILABLE, summary).with_evidence([proof]);
-                return Ok(Err(
-                    refusal.suggest_plugin(&format!("rebuild {name} --new-volume"))
-                ));
+                return Err(refusal
+                    .suggest_plugin(&format!("rebuild {name} --new-volume"))
+                    .into());
             }
-            NodeAvailability::NotReady => return Ok(Err(node_not_ready_refusal(&name, &node))),
+            NodeAvailability::NotReady => return Err(node_not_ready_refusal(&name, &node).into()),
         }
     }
 
-    Ok(Ok(ClaimUids::new()))
+    Ok(ClaimUids::new())
 }
 
 /// Finds the PVCs that were lost with their node, for a rebuild with `--new-volume`.
-pub fn find_lost_claims(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
-) -> Result<Result<ClaimUids, Refusal>, Why> {
+pub fn find_lost_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<ClaimUids, CheckFailure> {
     let name = snapshot.pod_name(ordinal);
     let mut lost_claims = ClaimUids::new();
     for claim in member_claims(snapshot, ordinal)? {
@@ -128,7 +128,7 @@ pub fn find_lost_claims(
         };
         match node_availability(snapshot, node)? {
             NodeAvailability::Ready => {}
-            NodeAvailability::NotReady => return Ok(Err(node_not_ready_refusal(&name, node))),
+            NodeAvailability::NotReady => return Err(node_not_ready_refusal(&name, node).into()),
             NodeAvailability::Lost(_) if claim.provisioner.is_none() => {
                 let class = claim
                     .storage_class
@@ -138,12 +138,13 @@ pub fn find_lost_claims(
                     "no new volume would be created for PVC {}: {class} has no provisioner",
                     claim.name
                 );
-                return Ok(Err(Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary)
+                return Err(Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary)
                     .with_evidence([format!(
                         "annotation volume.kubernetes.io/storage-provisioner of PVC {}: none",
                         claim.name
                     )])
-                    .suggest_kubectl(&format!("get pvc {} -o yaml", claim.name))));
+                    .suggest_kubectl(&format!("get pvc {} -o yaml", claim.name))
+                    .into());
             }
             NodeAvailability::Lost(_) => {
                 lost_claims.insert(claim.name.clone(), claim.uid.clone());
@@ -167,10 +168,10 @@ pub fn find_lost_claims(
         });
         let evidence: Vec<String> = evidence.collect();
         let refusal = Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary).with_evidence(evidence);
-        return Ok(Err(refusal.suggest_plugin(&format!("rebuild {name}"))));
+        return Err(refusal.suggest_plugin(&format!("rebuild {name}")).into());
     }
 
-    Ok(Ok(lost_claims))
+    Ok(lost_claims)
 }
 
 fn node_not_ready_refusal(name: &str, node: &str) -> Refusal {
@@ -242,18 +243,19 @@ pub fn ensure_claims_replaced(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     lost_claims: &ClaimUids,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     if lost_claims.is_empty() {
         return Ok(());
     }
 
-    let current_claims = member_claims(snapshot, ordinal).map_err(|why| why.to_string())?;
+    let current_claims =
+        member_claims(snapshot, ordinal).map_err(|why| WaitReason::new(why.to_string()))?;
     match lost_claims.iter().find(|(name, uid)| {
         !current_claims
             .iter()
             .any(|claim| claim.name == **name && claim.uid != **uid)
     }) {
-        Some((name, _)) => Err(format!("there is no new PVC {name} yet")),
+        Some((name, _)) => Err(WaitReason::new(format!("there is no new PVC {name} yet"))),
         None => Ok(()),
     }
 }

@@ -740,8 +740,8 @@ fn discard_given_up_data(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> 
     }
 
     let replacement = match member_volume::find_lost_claims(snapshot, ordinal) {
-        Ok(Ok(lost)) => member_volume::delete_lost_claims_steps(snapshot, ordinal, &lost).ok(),
-        Ok(Err(_)) | Err(_) => None,
+        Ok(lost) => member_volume::delete_lost_claims_steps(snapshot, ordinal, &lost).ok(),
+        Err(_) => None,
     };
     replacement.unwrap_or_else(|| {
         invalidate_data_step(snapshot, memo, ordinal)

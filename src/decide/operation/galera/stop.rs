@@ -98,7 +98,7 @@ pub fn begin_stop(
         ));
     }
     if let Err(why) = verify_component(snapshot, &members, state_uuid) {
-        return refuse_unhealthy(why);
+        return refuse_unhealthy(why.into());
     }
 
     let last_member = BootstrapNode {

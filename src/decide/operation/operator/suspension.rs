@@ -13,6 +13,7 @@ use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::galera_state_of;
@@ -218,13 +219,17 @@ fn pending_change_notes(snapshot: &Snapshot, view: &OperatorView) -> Vec<String>
 }
 
 /// Checks that every member is Synced in one primary component.
-fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), String> {
+fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), WaitReason> {
     let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let first = Ordinal(range.start);
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
-    let state_uuid =
-        state_uuid.ok_or_else(|| format!("{} reports no state UUID", snapshot.pod_name(first)))?;
+    let state_uuid = state_uuid.ok_or_else(|| {
+        WaitReason::new(format!(
+            "{} reports no state UUID",
+            snapshot.pod_name(first)
+        ))
+    })?;
     verify_component(snapshot, &range.ordinals().collect(), state_uuid)
 }
 
@@ -267,7 +272,7 @@ fn unsuspend_refusal(
         );
         return Some(
             refuse(summary)
-                .with_evidence([why])
+                .with_evidence([why.into()])
                 .suggest_plugin(&format!("galera recover {name}"))
                 .suggest_plugin(&format!("status {name}")),
         );

@@ -6,16 +6,13 @@
 //! lost its position, and the operator writes none, so all members would get a new state UUID and
 //! take an SST (observed with 25.10.4, on 10.11 and 11.8).
 
-use std::collections::BTreeMap;
+mod recovery_forecast;
+
 use std::time::Duration;
 
 use uuid::Uuid;
 
 use crate::decide::component::verify_component;
-use crate::decide::election::{
-    DirectoryTrust, Election, ElectionOutcome, NoElectionReason, OperatorChoice,
-    elect_bootstrap_node,
-};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
@@ -26,11 +23,12 @@ use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, GaleraRecovery, OperatorControls, OperatorView};
+use crate::model::operator::{ClusterMode, OperatorControls, OperatorView};
 use crate::model::ordinal_range::OrdinalRange;
-use crate::model::position::GaleraPosition;
 use crate::model::snapshot::Snapshot;
+use recovery_forecast::check_operator_recovery;
 
 use crate::decide::manager::mariadb_object;
 
@@ -119,7 +117,11 @@ pub fn suspend_operator_first(snapshot: &Snapshot, memo: &Memo, decision: Decisi
         return wait_for_operator_object();
     };
     if !view.spec.is_suspended {
-        plan.notes.extend(check_operator_recovery(snapshot).err());
+        plan.notes.extend(
+            check_operator_recovery(snapshot)
+                .err()
+                .map(|risk| risk.to_string()),
+        );
         plan.steps.insert(0, suspend_operator_step(view));
     } else if let Err(why) = ensure_operator_suspended(view) {
         return wait_decision(why, OPERATOR_SUSPEND_TIMEOUT);
@@ -155,7 +157,7 @@ pub fn suspend_operator_step(view: &OperatorView) -> Step {
 ///
 /// # Errors
 /// It has not finished. The text follows "waiting: ".
-pub fn ensure_operator_suspended(view: &OperatorView) -> Result<(), String> {
+pub fn ensure_operator_suspended(view: &OperatorView) -> Result<(), WaitReason> {
     if view.status.is_suspended() {
         return Ok(());
     }
@@ -164,9 +166,9 @@ pub fn ensure_operator_suspended(view: &OperatorView) -> Result<(), String> {
         .status
         .condition("Ready")
         .map_or_else(|| "missing".to_owned(), ToString::to_string);
-    Err(format!(
+    Err(WaitReason::new(format!(
         "mariadb-operator is not suspended yet: the condition Ready is {ready_condition}"
-    ))
+    )))
 }
 
 /// Decides how a recovery begins on a cluster of mariadb-operator. `None`: it begins as on any
@@ -224,148 +226,6 @@ pub fn begin_operator_recovery(
             Some(BeginDecision::from_snapshot(snapshot, ()))
         }
         _ => None,
-    }
-}
-
-/// Predicts whether the operator would bootstrap a member without data loss. Files that cannot be
-/// read here cannot be read by the operator either, so it would wait.
-///
-/// # Errors
-/// The reason why the operator's choice would be wrong.
-fn check_operator_recovery(snapshot: &Snapshot) -> Result<(), String> {
-    let election = elect_bootstrap_node(snapshot, &BTreeMap::new());
-    let recovery = mariadb_object(snapshot)
-        .filter(|view| view.status.is_condition_false("GaleraReady"))
-        .and_then(|view| view.status.recovery.as_ref());
-    let chosen = recovery.and_then(|recovery| {
-        Ordinal::from_pod_name(&snapshot.target.name, recovery.bootstrap_pod.as_deref()?)
-    });
-
-    match (&election.operator_choice, chosen) {
-        (OperatorChoice::Forced(ordinal), _) => ensure_bootstrap_loses_nothing(
-            snapshot,
-            &election,
-            *ordinal,
-            "forceClusterBootstrapInPod names it",
-        ),
-        // Servers that have tried to start have erased the positions in their files, but the
-        // operator has read them before.
-        (_, Some(ordinal))
-            if recovery
-                .is_some_and(|recovery| has_highest_position(snapshot, recovery, ordinal)) =>
-        {
-            Ok(())
-        }
-        (_, Some(ordinal)) => ensure_bootstrap_loses_nothing(
-            snapshot,
-            &election,
-            ordinal,
-            "it has chosen this pod already",
-        ),
-        (OperatorChoice::BySafeToBootstrap(ordinal), _) => ensure_bootstrap_loses_nothing(
-            snapshot,
-            &election,
-            *ordinal,
-            "its grastate.dat says safe_to_bootstrap: 1",
-        ),
-        (OperatorChoice::BySeqno { ordinal, .. }, _) => ensure_bootstrap_loses_nothing(
-            snapshot,
-            &election,
-            *ordinal,
-            "it has the highest seqno",
-        ),
-        (OperatorChoice::RecoversFirst(_), _) => ensure_single_state_uuid(&election),
-    }
-}
-
-/// Whether the operator has read the position of every pod, `ordinal` has the highest, and all have
-/// the same state UUID.
-fn has_highest_position(snapshot: &Snapshot, recovery: &GaleraRecovery, ordinal: Ordinal) -> bool {
-    let position_of = |ordinal: &Ordinal| {
-        let pod = snapshot.pod_name(*ordinal);
-        let from_grastate = recovery
-            .grastates
-            .get(&pod)
-            .map(|state| &state.position)
-            .filter(|position| position.seqno.is_some());
-        recovery.recovered_positions.get(&pod).or(from_grastate)
-    };
-
-    let Some(own) = position_of(&ordinal).filter(|own| own.seqno.is_some()) else {
-        return false;
-    };
-
-    // A database without any position has no data.
-    let is_not_ahead = |position: &GaleraPosition| {
-        (position.uuid.is_nil() && position.seqno.is_none())
-            || (position.uuid == own.uuid
-                && position.seqno.is_some()
-                && position.seqno <= own.seqno)
-    };
-    snapshot
-        .members
-        .keys()
-        .all(|ordinal| position_of(ordinal).is_some_and(is_not_ahead))
-}
-
-fn ensure_single_state_uuid(election: &Election) -> Result<(), String> {
-    let ElectionOutcome::Refused(reasons) = &election.outcome else {
-        return Ok(());
-    };
-
-    if reasons
-        .iter()
-        .any(|reason| matches!(reason, NoElectionReason::SeveralStateUuids(_)))
-    {
-        return Err(
-            "state UUIDs differ, and mariadb-operator would bootstrap the highest seqno of all: it ignores the UUID".to_owned()
-        );
-    }
-
-    Ok(())
-}
-
-fn ensure_bootstrap_loses_nothing(
-    snapshot: &Snapshot,
-    election: &Election,
-    ordinal: Ordinal,
-    because: &str,
-) -> Result<(), String> {
-    let reject = |why: &str| {
-        let pod = snapshot.pod_name(ordinal);
-        Err(format!(
-            "mariadb-operator would start from {pod} ({because}): {why}"
-        ))
-    };
-
-    if election
-        .candidates
-        .get(&ordinal)
-        .is_some_and(|candidate| matches!(candidate.trust, DirectoryTrust::Disqualified(_)))
-    {
-        return reject("its data must not be trusted");
-    }
-    ensure_single_state_uuid(election)?;
-
-    match &election.outcome {
-        ElectionOutcome::NotNeeded { .. } => Ok(()),
-        ElectionOutcome::Elected {
-            ordinal: best,
-            tied,
-        } if *best == ordinal || tied.contains(&ordinal) => Ok(()),
-        ElectionOutcome::Elected { ordinal: best, .. } => {
-            reject(&format!("{} has more data", snapshot.pod_name(*best)))
-        }
-        // A forced bootstrap happens in any case.
-        ElectionOutcome::Refused(reasons)
-            if matches!(election.operator_choice, OperatorChoice::Forced(_))
-                || reasons
-                    .iter()
-                    .any(|reason| matches!(reason, NoElectionReason::PositionUnknown(_))) =>
-        {
-            reject("the positions of the others are unknown")
-        }
-        ElectionOutcome::Refused(_) => Ok(()),
     }
 }
 

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use crate::decide::operation::plan::Decision;
+use crate::decide::refusal::Refusal;
+use crate::model::fact::Why;
 
 /// How long the controller may take to act on a change of the StatefulSet.
 pub const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,5 +23,40 @@ pub fn wait_decision(why: impl Into<String>, limit: Duration) -> Decision {
     Decision::Wait {
         why: why.into(),
         limit,
+    }
+}
+
+/// Why a part of a plan cannot be made now.
+#[derive(Debug)]
+pub enum Halt {
+    Wait { why: String, limit: Duration },
+    Refuse(Refusal),
+    Unknown(Why),
+}
+
+impl Halt {
+    pub fn wait(why: impl Into<String>, limit: Duration) -> Self {
+        Self::Wait {
+            why: why.into(),
+            limit,
+        }
+    }
+
+    /// The decision that takes the place of the plan.
+    ///
+    /// # Errors
+    /// A required fact is not known.
+    pub fn into_decision(self) -> Result<Decision, Why> {
+        match self {
+            Self::Wait { why, limit } => Ok(Decision::Wait { why, limit }),
+            Self::Refuse(refusal) => Ok(Decision::Refuse(refusal)),
+            Self::Unknown(why) => Err(why),
+        }
+    }
+}
+
+impl From<Why> for Halt {
+    fn from(why: Why) -> Self {
+        Self::Unknown(why)
     }
 }

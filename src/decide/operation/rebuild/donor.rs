@@ -7,7 +7,7 @@ use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::operation::checks::gates::{ordered_ready_blocker, reasons_against_stop};
 use crate::decide::recover::find_death_proof;
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::start::TRANSFER_REFUSED;
 use crate::model::fact::Why;
@@ -68,15 +68,14 @@ impl DonorComponent {
     }
 }
 
-/// Finds the component that can provide the SST for `member`. The inner `Err` refuses because there
-/// is none.
+/// Finds the component that can provide the SST for `member`.
 ///
 /// # Errors
-/// The state of a running member is unknown: it may be in a component of its own.
+/// There is none, or the state of a running member is unknown: it may be in a component of its own.
 pub fn find_donor_component(
     snapshot: &Snapshot,
     member: Ordinal,
-) -> Result<Result<DonorComponent, Refusal>, Why> {
+) -> Result<DonorComponent, CheckFailure> {
     let unknown_state = snapshot
         .members
         .keys()
@@ -92,7 +91,7 @@ pub fn find_donor_component(
             _ => None,
         });
     if let Some(why) = unknown_state {
-        return Err(why);
+        return Err(why.into());
     }
 
     let groups = GaleraComponents::from_snapshot(snapshot);
@@ -110,9 +109,9 @@ pub fn find_donor_component(
         let refusal = Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
             .into_transient()
             .with_evidence(describe_components(snapshot, &groups));
-        return Ok(Err(
-            refusal.suggest_plugin(&format!("status {}", snapshot.target.name))
-        ));
+        return Err(refusal
+            .suggest_plugin(&format!("status {}", snapshot.target.name))
+            .into());
     }
 
     let [component] = primaries[..] else {
@@ -132,15 +131,15 @@ pub fn find_donor_component(
                 describe_components(snapshot, &groups),
             )
         };
-        return Ok(Err(no_donor_refusal(snapshot, summary, because)));
+        return Err(no_donor_refusal(snapshot, summary, because).into());
     };
 
     if component.state_uuid.is_nil() {
-        return Ok(Err(no_donor_refusal(
+        return Err(no_donor_refusal(
             snapshot,
             "the other members have no state UUID (zero UUID), so it is unknown whether their data is the same".to_owned(),
             Vec::new(),
-        )));
+        ).into());
     }
 
     let possible_donors: BTreeSet<Ordinal> = component
@@ -153,17 +152,15 @@ pub fn find_donor_component(
         let summary = format!(
             "no other member can be the donor for {name}: none is Synced, or it is desynced by hand"
         );
-        return Ok(Err(no_donor_refusal(
-            snapshot,
-            summary,
-            describe_components(snapshot, &groups),
-        )));
+        return Err(
+            no_donor_refusal(snapshot, summary, describe_components(snapshot, &groups)).into(),
+        );
     }
 
-    Ok(Ok(DonorComponent {
+    Ok(DonorComponent {
         component: component.clone(),
         possible_donors,
-    }))
+    })
 }
 
 /// Refuses if the log of a donor says that it has just rejected the login of the SST account, so

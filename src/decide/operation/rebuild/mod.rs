@@ -10,6 +10,7 @@
 mod donor;
 mod loss;
 pub mod replica;
+mod replica_checks;
 #[cfg(test)]
 mod tests;
 
@@ -23,9 +24,10 @@ use crate::decide::component::verify_member_synced;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::disk::{Disk, StateFile, TransferSide};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
@@ -34,6 +36,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::checks::gates::{check_external_changes, ordered_ready_blocker};
+use super::checks::member_volume;
 use super::plan::action::Action;
 use super::plan::action_results::ActionResults;
 use super::plan::begin_decision::BeginDecision;
@@ -107,13 +110,13 @@ pub fn begin_galera_rebuild(
     let ordinal = request.ordinal;
     // Checked first: a member on a node that does not respond does not respond either.
     let claims = if request.needs_new_volume {
-        super::checks::member_volume::find_lost_claims(snapshot, ordinal)?
+        member_volume::find_lost_claims(snapshot, ordinal)
     } else {
-        super::checks::member_volume::ensure_volume_reachable(snapshot, ordinal)?
+        member_volume::ensure_volume_reachable(snapshot, ordinal)
     };
     let lost_claims = match claims {
         Ok(claims) => claims,
-        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
 
     if let Some(why) =
@@ -130,16 +133,15 @@ pub fn begin_galera_rebuild(
     }
 
     let source = match donor::find_donor_component(snapshot, ordinal) {
-        Ok(Ok(source)) => source,
-        Ok(Err(refusal)) => return Ok(BeginDecision::Refuse(refusal)),
-        Err(why) if donor::is_crash_looping(snapshot, ordinal) => {
+        Ok(source) => source,
+        Err(CheckFailure::Unknown(why)) if donor::is_crash_looping(snapshot, ordinal) => {
             return Ok(BeginDecision::Wait {
                 why: why.to_string(),
                 limit: CONVERGENCE_TIMEOUT,
                 after_limit: None,
             });
         }
-        Err(why) => return Err(why),
+        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
 
     if let Some(refusal) = donor::sst_login_refusal_from_logs(snapshot) {
@@ -240,7 +242,7 @@ fn decide_galera_rebuild(
     } else {
         CONVERGENCE_TIMEOUT
     };
-    let source = match donor::find_donor_component(snapshot, rebuild.ordinal)? {
+    let source = match donor::find_donor_component(snapshot, rebuild.ordinal) {
         Ok(source) if source.component.state_uuid == rebuild.state_uuid => source,
         Ok(_) => {
             return Ok(Decision::Refuse(donor::state_uuid_changed_refusal(
@@ -248,7 +250,8 @@ fn decide_galera_rebuild(
             )));
         }
         // A missing donor may come back. Without one, the old data is the better copy.
-        Err(refusal) => return Ok(wait_decision(refusal.summary, limit)),
+        Err(CheckFailure::Refused(refusal)) => return Ok(wait_decision(refusal.summary, limit)),
+        Err(CheckFailure::Unknown(why)) => return Err(why),
     };
     if let Some(refusal) =
         donor::member_stop_refusal(snapshot, &source, rebuild.ordinal, ToleratedLoad::Any)?
@@ -258,11 +261,9 @@ fn decide_galera_rebuild(
             limit,
         ));
     }
-    if let Some(refusal) = super::checks::member_volume::node_returned_refusal(
-        snapshot,
-        rebuild.ordinal,
-        &rebuild.lost_claims,
-    )? {
+    if let Some(refusal) =
+        member_volume::node_returned_refusal(snapshot, rebuild.ordinal, &rebuild.lost_claims)?
+    {
         return Ok(Decision::Refuse(refusal));
     }
 
@@ -341,7 +342,7 @@ fn forecast_rebuild_steps(
             steps.push(Step::new(format!("mark {name}"), description, action).into_irreversible());
         }
     } else {
-        steps.extend(super::checks::member_volume::delete_lost_claims_steps(
+        steps.extend(member_volume::delete_lost_claims_steps(
             snapshot,
             rebuild.ordinal,
             &rebuild.lost_claims,
@@ -393,33 +394,31 @@ fn is_receiving_sst(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
 }
 
 /// Checks that the member has received an SST since the operation began.
-fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), String> {
+fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(rebuild.ordinal);
     let Some(pod) = member_pod(snapshot, rebuild.ordinal) else {
         let why = ordered_ready_blocker(snapshot, rebuild.ordinal)
             .map(|why| format!(": {why}"))
             .unwrap_or_default();
-        return Err(format!("{name} has no pod yet{why}"));
+        return Err(WaitReason::new(format!("{name} has no pod yet{why}")));
     };
     if pod.deletion_timestamp.is_some() {
-        return Err(format!("{name} is stopping"));
+        return Err(WaitReason::new(format!("{name} is stopping")));
     }
     if let Some(why) = &pod.unscheduled_reason {
-        return Err(format!("{name} cannot be scheduled: {why}"));
+        return Err(WaitReason::new(format!(
+            "{name} cannot be scheduled: {why}"
+        )));
     }
 
-    super::checks::member_volume::ensure_claims_replaced(
-        snapshot,
-        rebuild.ordinal,
-        &rebuild.lost_claims,
-    )?;
+    member_volume::ensure_claims_replaced(snapshot, rebuild.ordinal, &rebuild.lost_claims)?;
     verify_member_synced(snapshot, rebuild.ordinal, rebuild.state_uuid)?;
 
     let member = &snapshot.members[&rebuild.ordinal];
     let disk = member
         .files
         .known()
-        .map_err(|why| format!("the files of {name} are not known: {why}"))?;
+        .map_err(|why| WaitReason::new(format!("the files of {name} are not known: {why}")))?;
     if disk
         .grastate
         .parsed()
@@ -427,21 +426,23 @@ fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(
     {
         Ok(())
     } else {
-        Err(format!(
+        Err(WaitReason::new(format!(
             "{name} is Synced, but its grastate.dat does not show that it has received an SST"
-        ))
+        )))
     }
 }
 
 /// Checks that the member is in the primary component again, with all members that were in it
 /// before (safety A7).
-fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), String> {
+fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), WaitReason> {
     ensure_sst_received(snapshot, rebuild)?;
 
     let groups = GaleraComponents::from_snapshot(snapshot);
     let primaries: Vec<_> = groups.primary_components().collect();
     let [component] = primaries[..] else {
-        return Err("the members do not see each other in one primary component yet".to_owned());
+        return Err(WaitReason::new(
+            "the members do not see each other in one primary component yet",
+        ));
     };
 
     let missing = rebuild
@@ -453,10 +454,10 @@ fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), S
     if missing.is_empty() {
         Ok(())
     } else {
-        Err(format!(
+        Err(WaitReason::new(format!(
             "{} is not in the primary component",
             missing.join(", ")
-        ))
+        )))
     }
 }
 
@@ -467,7 +468,7 @@ fn stop_second_cluster_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Opt
         member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())?;
     let was_restarted = rebuild.old_pod_uid.as_ref() != Some(&pod.uid)
         && (rebuild.is_position_reset
-            || super::checks::member_volume::ensure_claims_replaced(
+            || member_volume::ensure_claims_replaced(
                 snapshot,
                 rebuild.ordinal,
                 &rebuild.lost_claims,
@@ -531,7 +532,7 @@ fn galera_rebuild_notes(
         ));
     }
     notes.extend(loss::rebuild_loss_note(snapshot, memo, rebuild));
-    notes.extend(super::checks::member_volume::reclaim_policy_note(
+    notes.extend(member_volume::reclaim_policy_note(
         snapshot,
         &rebuild.lost_claims,
     ));

@@ -4,10 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::disputed_primary::{dispute_refusal, read_only_command};
+use crate::decide::disputed_primary::dispute_refusal;
 use crate::decide::errant::primary_of_set;
-use crate::decide::helper::exclusive_mount_conflict;
-use crate::decide::loss_token::LossToken;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
     MAX_LAG_SECONDS, POD_RETURN_TIMEOUT, verify_lag_within,
@@ -17,18 +15,20 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::operation::plan::waiting::{Halt, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::primary_move::{
     ReplicationProgress, replication_progress, why_data_may_differ,
 };
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::rebuild::replica_checks::{
+    bytes_needed_for_copy, choose_donor, copy_obstacle_refusal, find_rebuild_primary,
+    lost_account_refusal, replica_loss, writable_refusal,
+};
 use crate::decide::operation::rolling::pod_labels::AddedPodLabels;
-use crate::decide::operation::scale::datadir_if_copyable;
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
-use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
-use crate::decide::rules::volumes as rules;
+use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::fact::Why;
 use crate::model::member_lookup::{member_pod, responding_server};
@@ -37,9 +37,8 @@ use crate::model::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
 
-use super::{RebuildRequest, describe_access_modes, member_files};
+use super::{RebuildRequest, member_files};
 use crate::decide::operation::checks::member_volume;
 use crate::decide::operation::checks::member_volume::ClaimUids;
 
@@ -77,161 +76,87 @@ pub fn begin_replica_rebuild(
     let ordinal = request.ordinal;
     let prepared = match find_rebuild_primary(snapshot, ordinal) {
         Ok(None) => return Ok(None),
-        Ok(Some(primary)) => prepare_replica_rebuild(request, snapshot, ordinal, primary)?,
-        Err(refusal) => Err(refusal),
+        Ok(Some(primary)) => prepare_replica_rebuild(request, snapshot, ordinal, primary),
+        Err(refusal) => Err(refusal.into()),
     };
 
     Ok(Some(match prepared {
         Ok(rebuild) => BeginDecision::from_snapshot(snapshot, rebuild),
-        Err(refusal) => BeginDecision::Refuse(refusal),
+        Err(failure) => BeginDecision::Refuse(failure.into_refusal()?),
     }))
 }
 
-/// The initial state of the rebuild, or the refusal if it cannot begin.
+/// Checks that the replica can be rebuilt now, and returns the initial state of the rebuild.
 fn prepare_replica_rebuild(
     request: &RebuildRequest,
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-) -> Result<Result<RebuildReplica, Refusal>, Why> {
+) -> Result<RebuildReplica, CheckFailure> {
     if let Some(refusal) = manager::rebuild::operator_rebuild_refusal(
         snapshot,
         request.ordinal,
         request.needs_new_volume,
         primary,
     ) {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
 
-    let claims_check = if request.needs_new_volume {
+    let lost_claims = if request.needs_new_volume {
         member_volume::find_lost_claims(snapshot, ordinal)?
     } else {
         member_volume::ensure_volume_reachable(snapshot, ordinal)?
     };
 
-    Ok(claims_check.and_then(|lost_claims| {
-        if responding_server(snapshot, primary).is_none() {
-            let name = &snapshot.target.name;
-            let source = snapshot.pod_name(primary);
-            let summary = format!("{source}, the primary of {name}, does not respond");
-            return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin(&format!("status {name}")));
-        }
-        if let Some(refusal) = writable_refusal(snapshot, ordinal, primary) {
-            return Err(refusal.suggest_plugin(&format!("rebuild {}", snapshot.pod_name(ordinal))));
-        }
-
-        if let Some(why) = ordered_ready_blocker(snapshot, ordinal) {
-            let summary = format!(
-                "{} would not start again after its rebuild",
-                snapshot.pod_name(ordinal)
-            );
-            let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .into_transient()
-                .with_evidence([why]);
-            return Err(refusal.suggest_plugin(&format!("status {}", snapshot.target.name)));
-        }
-
-        let (donor, datadir) = choose_donor(snapshot, ordinal, primary)?;
-        if !request.needs_new_volume {
-            if let Some(refusal) =
-                copy_obstacle_refusal(request, snapshot, (ordinal, primary), donor)
-            {
-                return Err(refusal);
-            }
-        } else if donor == primary {
-            return Err(lost_account_refusal(snapshot, ordinal));
-        }
-
-        let datadir = member_files(snapshot, ordinal)
-            .map_or(datadir, |disk| &disk.datadir)
-            .to_owned();
-        Ok(RebuildReplica {
-            ordinal,
-            primary,
-            datadir,
-            copy_id: snapshot.taken_at.to_string(),
-            lost_claims,
-            has_copy: false,
-            is_data_replaced: false,
-            labels: AddedPodLabels::from_snapshot(snapshot),
-        })
-    }))
-}
-
-/// The primary whose data the replica will get. `None`: this is a Galera cluster, or no server
-/// responds.
-fn find_rebuild_primary(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal> {
-    let name = &snapshot.target.name;
-    let pod = snapshot.pod_name(ordinal);
-    if let Some(refusal) = dispute_refusal(snapshot) {
-        return Err(refusal);
+    if responding_server(snapshot, primary).is_none() {
+        let name = &snapshot.target.name;
+        let source = snapshot.pod_name(primary);
+        let summary = format!("{source}, the primary of {name}, does not respond");
+        return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+            .suggest_plugin(&format!("status {name}"))
+            .into());
+    }
+    if let Some(refusal) = writable_refusal(snapshot, ordinal, primary) {
+        return Err(refusal
+            .suggest_plugin(&format!("rebuild {}", snapshot.pod_name(ordinal)))
+            .into());
     }
 
-    let found = match Topology::from_snapshot(snapshot) {
-        Topology::Galera => None,
-        Topology::Replication {
-            primary: Primary::Pod(primary),
-        } => Some(primary),
-        Topology::Replication {
-            primary: Primary::Outside { host, port },
-        } => {
-            let summary = format!(
-                "{pod} replicates from {host}:{port}, and `rebuild` copies only within a StatefulSet"
-            );
-            let because =
-                ["take a backup of that server, and set up the replica from it again".to_owned()];
-            return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .with_evidence(because)
-                .suggest_plugin(&format!("status {name}")));
-        }
-        _ if snapshot
-            .expected_members()
-            .all(|(other, _)| responding_server(snapshot, other).is_none()) =>
-        {
-            None
-        }
-        _ => Some(primary_of_set(snapshot).ok_or_else(|| {
-            let summary =
-                format!("{name} has no single primary from which {pod} could get its data");
-            Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest_plugin(&format!("status {name}"))
-        })?),
-    };
-
-    match found {
-        Some(primary) if primary == ordinal => {
-            let summary =
-                format!("{pod} is the primary of {name}: make another server the primary first");
-            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin(&format!("switchover {name}")))
-        }
-        found => Ok(found),
+    if let Some(why) = ordered_ready_blocker(snapshot, ordinal) {
+        let summary = format!(
+            "{} would not start again after its rebuild",
+            snapshot.pod_name(ordinal)
+        );
+        let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+            .into_transient()
+            .with_evidence([why]);
+        return Err(refusal
+            .suggest_plugin(&format!("status {}", snapshot.target.name))
+            .into());
     }
-}
 
-/// The refusal if clients can commit on the server. Every pod is selected at least by the governing
-/// Service of its StatefulSet, so this does not depend on which Services can be read.
-fn writable_refusal(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<Refusal> {
-    responding_server(snapshot, ordinal).filter(|server| !server.read_only)?;
-    let pod = snapshot.pod_name(ordinal);
-    let slices = snapshot
-        .objects
-        .endpoint_slices
-        .known()
-        .into_iter()
-        .flatten();
-    let services = slices
-        .filter(|slice| slice.endpoints.contains_key(&pod))
-        .map(|slice| format!("endpoint of service/{}: {pod}", slice.service));
+    let (donor, datadir) = choose_donor(snapshot, ordinal, primary)?;
+    if !request.needs_new_volume {
+        if let Some(refusal) = copy_obstacle_refusal(request, snapshot, (ordinal, primary), donor) {
+            return Err(refusal.into());
+        }
+    } else if donor == primary {
+        return Err(lost_account_refusal(snapshot, ordinal).into());
+    }
 
-    let summary = format!(
-        "{pod} accepts writes, which a rebuild would delete; the primary is {}",
-        snapshot.pod_name(primary)
-    );
-    let refusal = Refusal::new(&TARGET_WRITABLE, summary)
-        .with_evidence([format!("read_only on {pod}: OFF")])
-        .with_evidence(services);
-    Some(refusal.with_commands(vec![read_only_command(snapshot, ordinal)]))
+    let datadir = member_files(snapshot, ordinal)
+        .map_or(datadir, |disk| &disk.datadir)
+        .to_owned();
+    Ok(RebuildReplica {
+        ordinal,
+        primary,
+        datadir,
+        copy_id: snapshot.taken_at.to_string(),
+        lost_claims,
+        has_copy: false,
+        is_data_replaced: false,
+        labels: AddedPodLabels::from_snapshot(snapshot),
+    })
 }
 
 /// The refusal if the roles have changed since the rebuild began, while the old data still exists.
@@ -272,206 +197,6 @@ fn repoint_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Option<Step> {
         skips_confirmation: true,
         ..PrimaryMove::new(ordinal, primary).repoint_replicas_step(snapshot, vec![ordinal])
     })
-}
-
-/// The refusal if only the primary could be the donor for a new volume. It has no replication
-/// account to pass on, and the replica's own is lost with its volume.
-fn lost_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
-    let name = &snapshot.target.name;
-    let pod = snapshot.pod_name(ordinal);
-    let claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
-    Refusal::new(&CANNOT_REBUILD_REPLICA, format!("the replication account is lost with the volume of {pod}, and no other replica has it"))
-        .with_evidence(["the StatefulSet creates a new volume: set up replication there, then rebuild the replica on it".to_owned()])
-        .suggest_kubectl(&format!("delete pvc {} --wait=false", claims.join(" ")))
-        .suggest_kubectl(&format!("delete pod {pod}"))
-        .suggest_plugin(&format!("status {name}"))
-        .suggest_plugin(&format!("rebuild {pod}"))
-}
-
-/// Refuses if no copy can be written beside the replica's data, or if replacing that data would
-/// cause a loss that was not accepted.
-fn copy_obstacle_refusal(
-    request: &RebuildRequest,
-    snapshot: &Snapshot,
-    (ordinal, primary): (Ordinal, Ordinal),
-    donor: Ordinal,
-) -> Option<Refusal> {
-    let name = &snapshot.target.name;
-    let pod_name = snapshot.pod_name(ordinal);
-    if let Some(why) = exclusive_mount_conflict(snapshot, ordinal) {
-        let summary = format!("the copy cannot be written beside the data of {pod_name}: {why}");
-        return Some(
-            Refusal::new(&rules::ONE_POD_ONLY, summary)
-                .with_evidence(describe_access_modes(snapshot, ordinal)),
-        );
-    }
-    if member_pod(snapshot, ordinal).is_none() {
-        let summary = format!(
-            "{pod_name} has no pod now, so it is unknown on which node its volume can be mounted"
-        );
-        return Some(
-            Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin(&format!("status {name}")),
-        );
-    }
-    if let Some(refusal) = no_space_refusal(snapshot, ordinal, donor)
-        .or_else(|| external_files_refusal(snapshot, ordinal))
-    {
-        return Some(refusal);
-    }
-
-    let lost_transactions = replica_loss(snapshot, ordinal, primary)?;
-    if request
-        .accepted_loss
-        .as_ref()
-        .is_some_and(|accepted| accepted.is_same_loss(&lost_transactions))
-    {
-        return None;
-    }
-
-    let responds = responding_server(snapshot, ordinal).is_some();
-    let summary = if responds {
-        format!(
-            "{pod_name} has transactions that the primary does not have, and they would be deleted"
-        )
-    } else {
-        format!(
-            "{pod_name} does not respond, so it is unknown whether it has transactions of its own"
-        )
-    };
-    let mut refusal = Refusal::new(&SERVER_DIVERGED, summary)
-        .with_evidence([format!("deleted by a rebuild: {}", lost_transactions.0)]);
-    if responds {
-        refusal = refusal.suggest_plugin(&format!(
-            "backup errant {pod_name} --to {pod_name}-errant.sql"
-        ));
-    }
-    Some(refusal.suggest_plugin(&format!(
-        "rebuild {pod_name} --accept-data-loss={}",
-        lost_transactions.0
-    )))
-}
-
-/// Refuses if files of the old data would remain outside the data directory: binary logs with other
-/// transactions, or a redo log.
-fn external_files_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
-    let persistent_folder = snapshot
-        .server_folders(ordinal)
-        .into_iter()
-        .skip(1)
-        .find(|folder| !folder.medium.is_deleted_with_pod())?;
-
-    let pod = snapshot.pod_name(ordinal);
-    let summary = format!(
-        "{pod} has files outside of its data directory, and `rebuild` replaces only that directory"
-    );
-    let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary).with_evidence([format!(
-        "{}: {}",
-        persistent_folder.contents, persistent_folder.path
-    )]);
-    Some(refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
-}
-
-/// The refusal if the volume is too small for the copy and the old data.
-fn no_space_refusal(snapshot: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal> {
-    let needed_bytes = bytes_needed_for_copy(snapshot, donor)?;
-    let space = &member_files(snapshot, ordinal)?.space;
-    (space.available < needed_bytes).then(|| {
-        let name = &snapshot.target.name;
-        let pod = snapshot.pod_name(ordinal);
-        let summary = format!("the volume of {pod} has no room for a copy beside the old data");
-        let because = [
-            format!("space for the copy: {} MiB", needed_bytes >> 20),
-            format!("free: {} MiB", space.available >> 20),
-        ];
-        let size_gib = (space.total + needed_bytes - space.available).div_ceil(1 << 30);
-        Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-            .with_evidence(because)
-            .suggest_plugin(&format!("pvc expand {name} --size {size_gib}Gi"))
-    })
-}
-
-/// The space that a copy of the donor needs: a tenth more than its data. `None`: it is not known.
-fn bytes_needed_for_copy(snapshot: &Snapshot, donor: Ordinal) -> Option<u64> {
-    member_files(snapshot, donor)?
-        .data_bytes
-        .map(|bytes| bytes + bytes / 10)
-}
-
-/// The loss of the transactions that only this replica has, up to the last one. Spelled as
-/// `--accept-data-loss` requires.
-fn replica_loss(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<LossToken> {
-    let pod = snapshot.pod_name(ordinal);
-    let Some(replica) = responding_server(snapshot, ordinal) else {
-        return Some(LossToken(format!("{pod}:unread")));
-    };
-
-    let primary = responding_server(snapshot, primary)?;
-    let errant = replica.errant_against_primary(primary).into_iter();
-    let errant: Vec<String> = errant
-        .map(|range| format!("{pod}:{}-{}-{}", range.domain, range.server, range.to))
-        .collect();
-    (!errant.is_empty()).then(|| LossToken(errant.join("+")))
-}
-
-/// Chooses the server to copy, and returns it with its data directory. Prefers another replica, to
-/// spare the primary the load.
-fn choose_donor(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
-    primary: Ordinal,
-) -> Result<(Ordinal, &str), Refusal> {
-    let others = snapshot
-        .expected_members()
-        .map(|(other, _)| other)
-        .filter(|other| ![ordinal, primary].contains(other));
-
-    let mut reasons = Vec::new();
-    for other in others {
-        match datadir_if_copyable(snapshot, other) {
-            Ok(_)
-                if !responding_server(snapshot, other)
-                    .is_some_and(|replica| replica.is_full_replica()) =>
-            {
-                reasons.push(format!(
-                    "{} has a replication filter, so it may lack rows",
-                    snapshot.pod_name(other)
-                ));
-            }
-            // A copy starts a new binary log, so its errant rows could no longer be detected.
-            Ok(_) if replica_loss(snapshot, other, primary).is_some() => reasons.push(format!(
-                "{} has transactions that the primary lacks",
-                snapshot.pod_name(other)
-            )),
-            Ok(datadir)
-                if replication_progress(snapshot, other, primary)
-                    == ReplicationProgress::Replicating =>
-            {
-                return Ok((other, datadir));
-            }
-            Ok(_) => reasons.push(format!(
-                "{} does not replicate from the primary",
-                snapshot.pod_name(other)
-            )),
-            Err(why) => reasons.push(format!("{}: {why}", snapshot.pod_name(other))),
-        }
-    }
-
-    let has_binlog =
-        responding_server(snapshot, primary).is_some_and(|server| server.binlog.is_enabled);
-    match member_files(snapshot, primary).filter(|_| has_binlog) {
-        Some(disk) => Ok((primary, &disk.datadir)),
-        None => {
-            reasons.push(format!(
-                "{} does not respond, or has no binary log",
-                snapshot.pod_name(primary)
-            ));
-            let summary = format!("no server of {} can be copied", snapshot.target.name);
-            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .with_evidence(reasons)
-                .suggest_plugin(&format!("status {}", snapshot.target.name)))
-        }
-    }
 }
 
 impl Procedure for RebuildReplica {
@@ -531,9 +256,9 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
         return Ok(Decision::Refuse(refusal));
     }
 
-    let mut steps = match replace_volume_steps(snapshot, rebuild)? {
+    let mut steps = match replace_volume_steps(snapshot, rebuild) {
         Ok(steps) => steps,
-        Err(decision) => return Ok(decision),
+        Err(halt) => return halt.into_decision(),
     };
     let mut notes: Vec<String> = member_volume::reclaim_policy_note(snapshot, &rebuild.lost_claims)
         .into_iter()
@@ -551,7 +276,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
                 copy_and_stop.extend(repoint_step(snapshot, rebuild));
             }
             copy_and_stop.push(copy_data_step(snapshot, rebuild, donor));
-            notes.splice(0..0, self::replica_rebuild_notes(snapshot, rebuild, donor));
+            notes.splice(0..0, replica_rebuild_notes(snapshot, rebuild, donor));
         }
 
         if !is_parked(snapshot, ordinal) {
@@ -604,20 +329,16 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
     }))
 }
 
-/// The steps that replace a lost volume. The inner `Err` is a refusal, or a wait for something that
-/// must happen first.
-fn replace_volume_steps(
-    snapshot: &Snapshot,
-    rebuild: &RebuildReplica,
-) -> Result<Result<Vec<Step>, Decision>, Why> {
+/// The steps that replace a lost volume.
+fn replace_volume_steps(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Result<Vec<Step>, Halt> {
     let ordinal = rebuild.ordinal;
     let lost_claims = &rebuild.lost_claims;
     let name = snapshot.pod_name(ordinal);
     if lost_claims.is_empty() || rebuild.is_data_replaced {
-        return Ok(Ok(Vec::new()));
+        return Ok(Vec::new());
     }
     if let Some(refusal) = member_volume::node_returned_refusal(snapshot, ordinal, lost_claims)? {
-        return Ok(Err(Decision::Refuse(refusal)));
+        return Err(Halt::Refuse(refusal));
     }
 
     let mut steps = member_volume::delete_lost_claims_steps(snapshot, ordinal, lost_claims)?;
@@ -639,25 +360,25 @@ fn replace_volume_steps(
         );
     }
     if !steps.is_empty() {
-        return Ok(Ok(steps));
+        return Ok(steps);
     }
 
     if let Err(why) = member_volume::ensure_claims_replaced(snapshot, ordinal, lost_claims) {
-        return Ok(Err(wait_decision(why, POD_RETURN_TIMEOUT)));
+        return Err(Halt::wait(why, POD_RETURN_TIMEOUT));
     }
-    Ok(match member_pod(snapshot, ordinal) {
-        None => Err(wait_decision(
+    match member_pod(snapshot, ordinal) {
+        None => Err(Halt::wait(
             format!("{name} has no pod yet"),
             POD_RETURN_TIMEOUT,
         )),
         Some(pod) => match &pod.unscheduled_reason {
-            Some(why) => Err(wait_decision(
+            Some(why) => Err(Halt::wait(
                 format!("{name} cannot be scheduled: {why}"),
                 POD_RETURN_TIMEOUT,
             )),
             None => Ok(steps),
         },
-    })
+    }
 }
 
 fn park_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {

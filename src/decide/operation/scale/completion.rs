@@ -4,16 +4,12 @@ use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::volumes::logs::can_compare_volumes;
 use crate::model::snapshot::Snapshot;
 
-use super::steps::pods_with_kept_volumes;
+use super::steps::{format_member_count, pods_with_kept_volumes};
 
 pub fn scale_completion(snapshot: &Snapshot, is_galera: bool) -> OperationSummary {
     let name = &snapshot.target.name;
     let replicas = snapshot.objects.stateful_set.replicas;
-    let members = if replicas == 1 {
-        "1 member".to_owned()
-    } else {
-        format!("{replicas} members")
-    };
+    let members = format_member_count(replicas);
     let synced = match (is_galera, replicas) {
         (true, 1) => ", and it is Synced",
         (true, _) => ", all Synced",

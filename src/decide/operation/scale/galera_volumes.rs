@@ -13,10 +13,10 @@ use crate::decide::election::{
     DirectoryTrust, Disqualification, ElectionCandidate, ReportedPosition,
 };
 use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, Halt};
 use crate::decide::recover::elect_at_rest;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
@@ -319,19 +319,18 @@ fn existing_volumes_refusal(
         .suggest_plugin(&command_line(ExistingVolumePolicy::Prune))
 }
 
-/// Plans what to do with the volumes of earlier members before the next member starts. The inner
-/// `Err` is a wait or a refusal.
+/// Plans what to do with the volumes of earlier members before the next member starts.
 pub fn plan_stale_volumes(
     snapshot: &Snapshot,
     memo: &Memo,
     scale: &Scale,
     current: OrdinalRange,
-) -> Result<Result<StaleVolumePlan, Decision>, Why> {
+) -> Result<StaleVolumePlan, Halt> {
     let (claims, Some(state_uuid)) = (
         find_stale_claims(snapshot, scale, current)?,
         scale.state_uuid,
     ) else {
-        return Ok(Ok(StaleVolumePlan::default()));
+        return Ok(StaleVolumePlan::default());
     };
 
     let unexpected_claim = claims
@@ -350,9 +349,9 @@ pub fn plan_stale_volumes(
         } else {
             refusal
         };
-        return Ok(Err(Decision::Refuse(
+        return Err(Halt::Refuse(
             refusal.suggest_plugin(&format!("operation abort {name}")),
-        )));
+        ));
     }
 
     if let Some(claim) = claims
@@ -360,13 +359,13 @@ pub fn plan_stale_volumes(
         .flatten()
         .find(|claim| claim.deletion_timestamp.is_some())
     {
-        return Ok(Err(wait_decision(
+        return Err(Halt::wait(
             format!("PVC {} is being deleted", claim.name),
             CONVERGENCE_TIMEOUT,
-        )));
+        ));
     }
     if claims.is_empty() {
-        return Ok(Ok(StaleVolumePlan::default()));
+        return Ok(StaleVolumePlan::default());
     }
 
     let delete_steps = || {
@@ -385,11 +384,11 @@ pub fn plan_stale_volumes(
             .accepted_losses()
             .map(|accepted_loss| LossToken(accepted_loss.to_owned()))
             .collect();
-        return Ok(Ok(StaleVolumePlan {
+        return Ok(StaleVolumePlan {
             steps,
             losses,
             notes: vec![volumes_to_read_note(snapshot, scale, &claims)],
-        }));
+        });
     }
 
     let members = MemberStates::from_snapshot(snapshot, state_uuid, current)?;
@@ -424,7 +423,7 @@ pub fn plan_stale_volumes(
     if let Some(refusal) = volume_ahead_refusal(snapshot, &comparisons, state_uuid)
         .or_else(|| foreign_data_refusal(snapshot, scale, &comparisons, &losses))
     {
-        return Ok(Err(Decision::Refuse(refusal)));
+        return Err(Halt::Refuse(refusal));
     }
 
     let notes = comparisons
@@ -437,11 +436,11 @@ pub fn plan_stale_volumes(
             )
         })
         .collect();
-    Ok(Ok(StaleVolumePlan {
+    Ok(StaleVolumePlan {
         steps,
         losses,
         notes,
-    }))
+    })
 }
 
 fn files_on_claims(

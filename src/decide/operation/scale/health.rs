@@ -1,6 +1,7 @@
 //! Checks that all members are present and healthy.
 
 use crate::decide::component::verify_component_allowing_arbitrator;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
@@ -12,7 +13,7 @@ pub(super) fn ensure_members_healthy(
     snapshot: &Snapshot,
     scale: &Scale,
     range: OrdinalRange,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     if let Some(state_uuid) = scale.state_uuid {
         return verify_component_allowing_arbitrator(
             snapshot,
@@ -33,11 +34,11 @@ pub(super) fn ensure_members_healthy(
         let member = snapshot
             .members
             .get(&ordinal)
-            .ok_or_else(|| format!("{name} has no pod yet"))?;
+            .ok_or_else(|| WaitReason::new(format!("{name} has no pod yet")))?;
         member
             .server
             .known()
-            .map_err(|why| format!("{name}: {why}"))?;
+            .map_err(|why| WaitReason::new(format!("{name}: {why}")))?;
     }
     Ok(())
 }

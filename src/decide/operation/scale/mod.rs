@@ -6,6 +6,7 @@
 //! Kubernetes deletes no volume of a removed pod (safety B2).
 
 mod abort;
+mod claim_manifest;
 pub(super) mod completion;
 mod galera_volumes;
 mod health;
@@ -15,6 +16,7 @@ mod probes;
 mod replica_volumes;
 mod scale_in;
 mod scale_out;
+mod seed_donor;
 mod seeding;
 pub(super) mod steps;
 #[cfg(test)]
@@ -27,7 +29,8 @@ use jiff::Timestamp;
 use uuid::Uuid;
 
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
@@ -52,9 +55,9 @@ use crate::decide::stop_record::ClusterStopRecord;
 use health::ensure_members_healthy;
 use steps::{format_member_count, unhealthy_cluster_refusal, with_retention_steps};
 
+pub use claim_manifest::{CREATED_BY_ANNOTATION, build_claim_manifest};
 pub use memo::{ExistingVolumePolicy, Scale, ScaleRequest};
-pub(super) use seeding::datadir_if_copyable;
-pub use seeding::{CREATED_BY_ANNOTATION, build_claim_manifest};
+pub(super) use seed_donor::datadir_if_copyable;
 
 /// Refuses a scale for reasons that do not depend on the servers.
 pub(super) fn scale_request_refusal(
@@ -79,9 +82,21 @@ pub(super) fn begin_scale(
         )));
     }
 
+    match prepare_scale(request, snapshot, current) {
+        Ok(scale) => Ok(BeginDecision::from_snapshot(snapshot, scale)),
+        Err(failure) => failure.into_refusal().map(BeginDecision::Refuse),
+    }
+}
+
+/// Checks that the cluster can be scaled now, and returns the initial state of the operation.
+fn prepare_scale(
+    request: &ScaleRequest,
+    snapshot: &Snapshot,
+    current: OrdinalRange,
+) -> Result<Scale, CheckFailure> {
     require_complete_snapshot(snapshot)?;
     let is_scale_out = request.replicas > current.replicas;
-    let mut seeding = None;
+    let refuse_as_unhealthy = |why: WaitReason| unhealthy_cluster_refusal(snapshot, [why.into()]);
     let topology = match Topology::from_snapshot(snapshot) {
         // The replicas of this server are outside the StatefulSet, and another pod in it would not
         // become one.
@@ -91,48 +106,36 @@ pub(super) fn begin_scale(
         topology => topology,
     };
 
-    let state_uuid = match topology {
-        Topology::Galera => match cluster_state_uuid(snapshot, current) {
-            Ok(state_uuid) => Some(state_uuid),
-            Err(why) => {
-                return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
-                    snapshot,
-                    [why],
-                )));
-            }
-        },
-        Topology::Replication { .. } => {
-            if is_scale_out {
-                match seeding::prepare_seeding(snapshot, request, current)? {
-                    Ok(new_seeding) => seeding = Some(new_seeding),
-                    Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
-                }
-            }
-            None
+    let (state_uuid, needs_seeding) = match topology {
+        Topology::Galera => {
+            let state_uuid = cluster_state_uuid(snapshot, current).map_err(refuse_as_unhealthy)?;
+            (Some(state_uuid), false)
         }
+        Topology::Replication { .. } => (None, is_scale_out),
         // The volumes of earlier replicas show how they replicated.
         Topology::Single
             if is_scale_out
                 && request.existing_volumes == ExistingVolumePolicy::Reuse
                 && replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)? =>
         {
-            match seeding::prepare_seeding(snapshot, request, current)? {
-                Ok(new_seeding) => seeding = Some(new_seeding),
-                Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
-            }
-            None
+            (None, true)
         }
         Topology::Unknown { .. } => {
-            return Err(Why::Failed(
-                "the kind of cluster is unknown: no server responds".to_owned(),
-            ));
+            let why = Why::Failed("the kind of cluster is unknown: no server responds".to_owned());
+            return Err(why.into());
         }
         other => {
-            return Ok(BeginDecision::Refuse(
-                unsupported::unscalable_topology_refusal(snapshot, &other, request.replicas),
-            ));
+            return Err(unsupported::unscalable_topology_refusal(
+                snapshot,
+                &other,
+                request.replicas,
+            )
+            .into());
         }
     };
+    let seeding = needs_seeding
+        .then(|| seeding::prepare_seeding(snapshot, request, current))
+        .transpose()?;
 
     let mut scale = Scale {
         replicas: request.replicas,
@@ -149,27 +152,19 @@ pub(super) fn begin_scale(
             "{} still exists, but its ordinal is not in the StatefulSet any more",
             pod.name
         );
-        return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
-            snapshot,
-            [why],
-        )));
+        return Err(unhealthy_cluster_refusal(snapshot, [why]).into());
     }
-    if let Err(why) = ensure_members_healthy(snapshot, &scale, current) {
-        return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
-            snapshot,
-            [why],
-        )));
-    }
+    ensure_members_healthy(snapshot, &scale, current).map_err(refuse_as_unhealthy)?;
 
     let refusal = if is_scale_out {
         galera_volumes::record_stale_claims(snapshot, request, &mut scale, current)?
     } else {
         scale_in::scale_in_refusal(snapshot, &scale, current)?
     };
-    Ok(match refusal {
-        Some(refusal) => BeginDecision::Refuse(refusal),
-        None => BeginDecision::from_snapshot(snapshot, scale),
-    })
+    match refusal {
+        Some(refusal) => Err(refusal.into()),
+        None => Ok(scale),
+    }
 }
 
 fn replica_count_refusal(
@@ -198,13 +193,18 @@ fn replica_count_refusal(
         .then(|| unsupported::too_many_members_refusal(snapshot, request.replicas))
 }
 
-fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid, String> {
+fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid, WaitReason> {
     let first = Ordinal(current.start);
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
     state_uuid
         .filter(|state_uuid| !state_uuid.is_nil())
-        .ok_or_else(|| format!("{} reports no state UUID", snapshot.pod_name(first)))
+        .ok_or_else(|| {
+            WaitReason::new(format!(
+                "{} reports no state UUID",
+                snapshot.pod_name(first)
+            ))
+        })
 }
 
 impl Procedure for Scale {

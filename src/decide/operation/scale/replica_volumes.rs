@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::loss_token::LossToken;
+use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, Halt};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
@@ -99,23 +99,23 @@ pub fn uncheckable_volumes_refusal(
     ))))
 }
 
-/// Plans what to do with the volumes of earlier replicas. The inner `Err` is a wait or a refusal.
+/// Plans what to do with the volumes of earlier replicas.
 pub fn plan_replica_volumes(
     snapshot: &Snapshot,
     memo: &Memo,
     scale: &Scale,
     current: OrdinalRange,
-) -> Result<Result<ReplicaVolumePlan, Decision>, Why> {
+) -> Result<ReplicaVolumePlan, Halt> {
     let claims = leftover_replica_claims(snapshot, scale, current)?;
     if let Some(claim) = claims
         .values()
         .flatten()
         .find(|claim| claim.deletion_timestamp.is_some())
     {
-        return Ok(Err(wait_decision(
+        return Err(Halt::wait(
             format!("PVC {} is being deleted", claim.name),
             CONVERGENCE_TIMEOUT,
-        )));
+        ));
     }
 
     // A server of this operation has already run on the volumes below `highest_end`.
@@ -127,7 +127,7 @@ pub fn plan_replica_volumes(
         ..ReplicaVolumePlan::default()
     };
     if unchecked_ordinals.is_empty() {
-        return Ok(Ok(volume_plan));
+        return Ok(volume_plan);
     }
 
     let pods = format_pod_names(snapshot, unchecked_ordinals.iter().copied());
@@ -139,7 +139,7 @@ pub fn plan_replica_volumes(
     if unread.is_empty() {
         let binlog_history = BinlogHistory::from_snapshot(snapshot);
         if let Err(IncomparableBinlog::ServerUnknown(why)) = binlog_history {
-            return Err(why);
+            return Err(why.into());
         }
 
         let results = unchecked_ordinals.iter().map(|ordinal| {
@@ -169,12 +169,12 @@ pub fn plan_replica_volumes(
                 .any(|accepted_loss| accepted_loss == loss.0)
         };
         if losses.len() < objections.len() || !losses.iter().all(is_accepted) {
-            return Ok(Err(Decision::Refuse(unsafe_volumes_refusal(
+            return Err(Halt::Refuse(unsafe_volumes_refusal(
                 snapshot,
                 scale,
                 &objections,
                 &losses,
-            ))));
+            )));
         }
         volume_plan.losses = losses;
     } else {
@@ -210,7 +210,7 @@ pub fn plan_replica_volumes(
         volume_plan.reused_ordinals.extend(unchecked_ordinals);
     }
 
-    Ok(Ok(volume_plan))
+    Ok(volume_plan)
 }
 
 /// The step that deletes a PVC. The number of replicas can still be reverted afterwards, although

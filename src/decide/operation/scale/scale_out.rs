@@ -5,6 +5,7 @@ use crate::decide::operation::checks::gates::ordered_ready_blocker;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::galera_state_of;
@@ -47,9 +48,9 @@ pub fn decide_scale_out(
         mut steps,
         losses,
         mut notes,
-    } = match galera_volumes::plan_stale_volumes(snapshot, memo, scale, current)? {
+    } = match galera_volumes::plan_stale_volumes(snapshot, memo, scale, current) {
         Ok(volume_plan) => volume_plan,
-        Err(decision) => return Ok(decision),
+        Err(halt) => return halt.into_decision(),
     };
 
     for replicas in current.replicas..scale.replicas {
@@ -63,7 +64,7 @@ pub fn decide_scale_out(
         ));
     }
 
-    notes.extend(self::scale_out_notes(snapshot, memo, scale, current));
+    notes.extend(scale_out_notes(snapshot, memo, scale, current));
     Ok(Decision::Proceed(Plan {
         steps: with_retention_steps(snapshot, memo, steps),
         losses,
@@ -79,7 +80,7 @@ pub fn wait_for_new_member(
     memo: &Memo,
     scale: &Scale,
     current: OrdinalRange,
-    why: String,
+    why: WaitReason,
 ) -> Decision {
     let Some(newest) = newest_added_ordinal(memo, current) else {
         return wait_decision(why, CONVERGENCE_TIMEOUT);
@@ -107,7 +108,7 @@ pub fn wait_for_new_member(
         }
         Some(pod) => match &pod.unscheduled_reason {
             Some(unscheduled) => format!("{name} cannot be scheduled: {unscheduled}"),
-            None => probes::predict_probe_kill(snapshot, newest).unwrap_or(why),
+            None => probes::predict_probe_kill(snapshot, newest).unwrap_or_else(|| why.into()),
         },
     };
     wait_decision(why, JOIN_TIMEOUT)

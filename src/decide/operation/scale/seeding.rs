@@ -4,17 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, verify_lag_within,
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::refusal::Refusal;
+use crate::decide::operation::scale::seed_donor::choose_seed_donor;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -26,15 +26,12 @@ use super::replica_volumes::{self, ReplicaVolumePlan};
 use super::scale_out;
 use super::steps::{unhealthy_cluster_refusal, with_retention_steps};
 
-/// The annotation that says which operation created a PVC.
-pub const CREATED_BY_ANNOTATION: &str = "kubectl-mariadb/made-by";
-
 /// Checks whether new replicas can be seeded, and returns the initial state of the seeding.
 pub fn prepare_seeding(
     snapshot: &Snapshot,
     request: &ScaleRequest,
     current: OrdinalRange,
-) -> Result<Result<ReplicaSeeding, Refusal>, Why> {
+) -> Result<ReplicaSeeding, CheckFailure> {
     let formation = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())?
     {
         // The replicas of this server were removed earlier, and are added again.
@@ -48,45 +45,47 @@ pub fn prepare_seeding(
             }
         }
         Ok(formation) => formation,
-        Err(refusal) => return Ok(Err(refusal)),
+        Err(refusal) => return Err(refusal.into()),
     };
 
     if let Err(why) = formation.verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX) {
-        return Ok(Err(unhealthy_cluster_refusal(snapshot, [why])));
+        return Err(unhealthy_cluster_refusal(snapshot, [why]).into());
     }
     if let Some(refusal) = replica_volumes::uncheckable_volumes_refusal(snapshot, current, request)?
     {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
 
     let volumes_exist =
         replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)?;
     if !(volumes_exist && request.existing_volumes == ExistingVolumePolicy::Reuse)
-        && let Err(reasons) = choose_seed_donor(snapshot, formation, current.end())
+        && let Err(no_donor) = choose_seed_donor(snapshot, formation, current.end())
     {
         let name = &snapshot.target.name;
         let summary = format!("no replica of {name} can be copied for a new one");
-        let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence(reasons);
+        let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence(no_donor.evidence());
         let reuse_command = format!("scale {name} --replicas {} --reuse-pvcs", request.replicas);
-        return Ok(Err(refusal.suggest_plugin(&if volumes_exist {
-            reuse_command
-        } else {
-            format!("status {name}")
-        })));
+        return Err(refusal
+            .suggest_plugin(&if volumes_exist {
+                reuse_command
+            } else {
+                format!("status {name}")
+            })
+            .into());
     }
 
     if let Some(refusal) = unbound_claims_refusal(snapshot, request.replicas, current)? {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
 
     let operation_id = snapshot.taken_at.to_string();
-    Ok(Ok(ReplicaSeeding {
+    Ok(ReplicaSeeding {
         formation,
         first_new_ordinal: current.end(),
         operation_id,
         created_claims: BTreeMap::new(),
         seeded_ordinals: BTreeSet::new(),
-    }))
+    })
 }
 
 /// Checks that all replicas replicate, and that the new ones have caught up as far as the others.
@@ -97,10 +96,11 @@ pub fn prepare_seeding(
 pub fn ensure_new_replicas_caught_up(
     snapshot: &Snapshot,
     seeding: &ReplicaSeeding,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     seeding
         .formation
-        .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)?;
+        .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)
+        .map_err(WaitReason::new)?;
 
     let (old, new): (Vec<Ordinal>, Vec<Ordinal>) = snapshot
         .objects
@@ -116,6 +116,7 @@ pub fn ensure_new_replicas_caught_up(
 
     new.into_iter()
         .try_for_each(|ordinal| verify_lag_within(snapshot, ordinal, allowed_lag))
+        .map_err(WaitReason::new)
 }
 
 /// The refusal if PVCs at the new ordinals have no volume, so that they cannot be read.
@@ -144,98 +145,6 @@ fn unbound_claims_refusal(
     }))
 }
 
-/// Chooses the replica to copy, and returns it with its data directory: the highest ordinal among
-/// those that are not new. The primary is not copied, to spare it the load.
-///
-/// # Errors
-/// Why no replica can be copied.
-fn choose_seed_donor(
-    snapshot: &Snapshot,
-    formation: ExpectedTopology,
-    first_new_ordinal: u32,
-) -> Result<(Ordinal, &str), Vec<String>> {
-    let mut reasons = Vec::new();
-    let ordinals: Vec<Ordinal> = snapshot
-        .objects
-        .stateful_set
-        .desired_ordinals()
-        .filter(|ordinal| ordinal.0 < first_new_ordinal)
-        .collect();
-
-    for ordinal in ordinals
-        .into_iter()
-        .rev()
-        .filter(|ordinal| formation.primary() != Some(*ordinal))
-    {
-        match datadir_if_copyable(snapshot, ordinal) {
-            Ok(datadir) => return Ok((ordinal, datadir)),
-            Err(why) => reasons.push(format!("{}: {why}", snapshot.pod_name(ordinal))),
-        }
-    }
-
-    Err(reasons)
-}
-
-/// The data directory of a replica, or the reason why it cannot be copied.
-pub fn datadir_if_copyable(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&str, String> {
-    let server = responding_server(snapshot, ordinal).ok_or("it does not respond")?;
-    let [channel] = &server.channels[..] else {
-        return Err(format!(
-            "it has {} replication channels, and only one can be copied",
-            server.channels.len()
-        ));
-    };
-    if !channel.uses_gtid {
-        return Err("it replicates by file and position of the binary log, not by GTID".to_owned());
-    }
-
-    // A filter that all replicas have is in the configuration, so the copy has it, too.
-    let mut channels = snapshot
-        .members
-        .values()
-        .filter_map(|member| member.server.known().ok())
-        .flat_map(|other| &other.channels);
-    if let Some(filter) = channel
-        .filters
-        .first()
-        .filter(|_| channels.any(|other| other.filters != channel.filters))
-    {
-        return Err(format!(
-            "it has a replication filter of its own ({filter}), so it may lack rows"
-        ));
-    }
-
-    if let Some(setting) = server.error_skipping_settings.first() {
-        return Err(format!(
-            "it skips replication errors ({setting}), so its rows may differ"
-        ));
-    }
-    if channel.delay_seconds > 0 {
-        return Err(format!(
-            "it has a replication delay of {} s",
-            channel.delay_seconds
-        ));
-    }
-    if !server.binlog.logs_replica_updates && server.binlog.is_enabled {
-        return Err(
-            "log_slave_updates is OFF, so a copy of it would not log what it replicates either"
-                .to_owned(),
-        );
-    }
-
-    let member = &snapshot.members[&ordinal];
-    member
-        .pod
-        .as_ref()
-        .and_then(|pod| pod.ip.as_ref())
-        .ok_or("its pod has no address")?;
-    member
-        .files
-        .known()
-        .map(|disk| disk.datadir.as_str())
-        .map_err(|why| format!("its data directory is unknown: {why}"))
-}
-
 pub fn decide_replica_scale_out(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -254,9 +163,9 @@ pub fn decide_replica_scale_out(
         reused_ordinals,
         losses,
         mut notes,
-    } = match replica_volumes::plan_replica_volumes(snapshot, memo, scale, current)? {
+    } = match replica_volumes::plan_replica_volumes(snapshot, memo, scale, current) {
         Ok(volume_plan) => volume_plan,
-        Err(decision) => return Ok(decision),
+        Err(halt) => return halt.into_decision(),
     };
 
     let mut used_donor = None;
@@ -273,12 +182,12 @@ pub fn decide_replica_scale_out(
         }
 
         let donor = choose_seed_donor(snapshot, seeding.formation, seeding.first_new_ordinal)
-            .map_err(|reasons| Why::Failed(reasons.join("; ")))?;
+            .map_err(|no_donor| Why::Failed(no_donor.to_string()))?;
         used_donor = Some(donor.0);
-        steps.extend(self::add_replica_steps(snapshot, seeding, donor, range)?);
+        steps.extend(add_replica_steps(snapshot, seeding, donor, range)?);
     }
 
-    notes.extend(self::seeding_notes(snapshot, memo, seeding, used_donor));
+    notes.extend(seeding_notes(snapshot, memo, seeding, used_donor));
     Ok(Decision::Proceed(Plan {
         steps: with_retention_steps(snapshot, memo, steps),
         losses,
@@ -515,49 +424,4 @@ pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &Scale) -> Vec<Ste
             Step::new(format!("delete {}", claim.name), description, action)
         })
         .collect()
-}
-
-/// Builds the PVC of a pod as the StatefulSet controller would, but as large as `example_claim`.
-/// `set` is the StatefulSet as the API server returns it.
-///
-/// # Errors
-/// Why the PVC cannot be created, as one sentence.
-pub fn build_claim_manifest(
-    set: &Value,
-    template: &str,
-    pod: &str,
-    example_claim: &Value,
-    operation_id: &str,
-) -> Result<Value, String> {
-    let templates = set["spec"]["volumeClaimTemplates"].as_array();
-    let claim_template = templates
-        .into_iter()
-        .flatten()
-        .find(|candidate| candidate["metadata"]["name"] == template);
-    let claim_template = claim_template
-        .ok_or_else(|| format!("the StatefulSet has no volumeClaimTemplate {template}"))?;
-    let size = &example_claim["spec"]["resources"]["requests"]["storage"];
-    if size.is_null() {
-        return Err(format!(
-            "the size of the PVC {template} of the copied replica is unknown"
-        ));
-    }
-
-    let mut metadata = json!({"name": format!("{template}-{pod}"), "labels": claim_template["metadata"]["labels"]});
-    metadata["annotations"] = claim_template["metadata"]["annotations"].clone();
-    metadata["annotations"][CREATED_BY_ANNOTATION] = json!(operation_id);
-    // The controller does the same with the labels of the selector.
-    for (key, value) in set["spec"]["selector"]["matchLabels"]
-        .as_object()
-        .into_iter()
-        .flatten()
-    {
-        metadata["labels"][key] = value.clone();
-    }
-
-    let mut spec = claim_template["spec"].clone();
-    spec["resources"]["requests"]["storage"] = size.clone();
-    Ok(
-        json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}),
-    )
 }

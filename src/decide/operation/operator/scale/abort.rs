@@ -12,6 +12,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::wait_reason::WaitReason;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
 use crate::model::ordinal_range::OrdinalRange;
@@ -101,8 +102,11 @@ fn remove_added_replicas(
     }
 
     // A pod that never became a replica may be removed, if the others are healthy without it.
-    let others_health = checks::current_replication_formation(snapshot)
-        .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::from([newest])));
+    let others_health = checks::current_replication_formation(snapshot).and_then(|formation| {
+        formation
+            .verify_healthy(snapshot, &BTreeSet::from([newest]))
+            .map_err(WaitReason::new)
+    });
     if let Err(why) = others_health {
         return wait_decision(why, OPERATOR_BUSY_TIMEOUT);
     }
@@ -155,9 +159,7 @@ fn finish_operator_scale_abort(
 
     // A PVC that is unknown or still in use is left where it is: the abort does not depend on it.
     match delete_backup_claim_step(snapshot, view) {
-        Ok(Ok(Some(step))) if scale.highest_requested > original.replicas => {
-            single_step_decision(step)
-        }
+        Ok(Some(step)) if scale.highest_requested > original.replicas => single_step_decision(step),
         _ => Decision::Done,
     }
 }

@@ -12,6 +12,7 @@ use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::scale::steps::format_pod_names;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
@@ -26,7 +27,7 @@ use super::OperatorScale;
 ///
 /// # Errors
 /// There is no primary from which all others replicate.
-pub fn current_replication_formation(snapshot: &Snapshot) -> Result<ExpectedTopology, String> {
+pub fn current_replication_formation(snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
     match Topology::from_snapshot(snapshot) {
         Topology::Replication {
             primary: Primary::Pod(primary),
@@ -34,9 +35,9 @@ pub fn current_replication_formation(snapshot: &Snapshot) -> Result<ExpectedTopo
             primary,
             was_writable: true,
         }),
-        _ => Err(
-            "the replicas do not all replicate from one primary of this StatefulSet now".to_owned(),
-        ),
+        _ => Err(WaitReason::new(
+            "the replicas do not all replicate from one primary of this StatefulSet now",
+        )),
     }
 }
 

@@ -31,7 +31,7 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+    CONVERGENCE_TIMEOUT, Halt, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
@@ -41,6 +41,7 @@ use crate::decide::operation::scale::steps::{format_member_count, format_pod_nam
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
@@ -213,7 +214,7 @@ fn check_and_begin_scale(
     }
 
     let mut because = operator_busy_reasons(snapshot, view);
-    because.extend(ensure_replicas_healthy(snapshot).err());
+    because.extend(ensure_replicas_healthy(snapshot).err().map(String::from));
     if because.is_empty() && !is_scale_out {
         because = checks::reasons_against_removal(snapshot, current, replicas)?;
     }
@@ -278,8 +279,10 @@ fn suspended_operator_refusal(snapshot: &Snapshot, view: &OperatorView) -> Refus
 }
 
 /// Checks that every replica replicates from the primary, has caught up, is read-only and is Ready.
-fn ensure_replicas_healthy(snapshot: &Snapshot) -> Result<(), String> {
-    checks::current_replication_formation(snapshot)?.verify_healthy(snapshot, &BTreeSet::new())
+fn ensure_replicas_healthy(snapshot: &Snapshot) -> Result<(), WaitReason> {
+    checks::current_replication_formation(snapshot)?
+        .verify_healthy(snapshot, &BTreeSet::new())
+        .map_err(WaitReason::new)
 }
 
 fn decide_operator_scale(
@@ -443,13 +446,14 @@ fn decide_between_changes(
         return Ok(wait_decision(why, OPERATOR_BUSY_TIMEOUT));
     }
 
-    let cleanup = match scale.highest_requested > memo.original_range.replicas {
-        true => delete_backup_claim_step(snapshot, view)?,
-        false => Ok(None),
+    let cleanup = if scale.highest_requested > memo.original_range.replicas {
+        delete_backup_claim_step(snapshot, view)
+    } else {
+        Ok(None)
     };
     let cleanup_step = match cleanup {
         Ok(step) => step,
-        Err(wait) => return Ok(wait),
+        Err(halt) => return halt.into_decision(),
     };
 
     if let Some(refusal) = refuse_pending_pvc_deletion_for(snapshot, |ordinal| {
@@ -480,7 +484,7 @@ fn wait_for_healthy_replicas(
     snapshot: &Snapshot,
     memo: &Memo,
     current: OrdinalRange,
-    why: String,
+    why: WaitReason,
 ) -> Decision {
     let newest = current
         .ordinals()
@@ -490,37 +494,37 @@ fn wait_for_healthy_replicas(
         return wait_decision(why, CONVERGENCE_TIMEOUT);
     };
 
-    let why = permanent_start_failure(snapshot, newest).map_or(why, |stuck| {
-        format!("{} does not start: {stuck}", snapshot.pod_name(newest))
-    });
+    let why = match permanent_start_failure(snapshot, newest) {
+        Some(failure) => format!("{} does not start: {failure}", snapshot.pod_name(newest)),
+        None => why.into(),
+    };
     wait_decision(why, JOIN_TIMEOUT)
 }
 
 /// The step that deletes the PVC left over from the operator's backup. No such PVC existed when the
-/// operation began, so it belongs to a replica that this operation added. The inner `Err` is a wait
-/// for what has to end first.
+/// operation began, so it belongs to a replica that this operation added.
 fn delete_backup_claim_step(
     snapshot: &Snapshot,
     view: &OperatorView,
-) -> Result<Result<Option<Step>, Decision>, Why> {
+) -> Result<Option<Step>, Halt> {
     if let Some(backup) = scale_out_backup(snapshot, view)? {
-        return Ok(Err(wait_decision(
+        return Err(Halt::wait(
             format!(
                 "mariadb-operator has not removed PhysicalBackup {} yet",
                 backup.name
             ),
             OPERATOR_BUSY_TIMEOUT,
-        )));
+        ));
     }
 
     let Some(claim) = scale_out_backup_claim(snapshot, view)? else {
-        return Ok(Ok(None));
+        return Ok(None);
     };
     if claim.deletion_timestamp.is_some() {
-        return Ok(Err(wait_decision(
+        return Err(Halt::wait(
             format!("PVC {} is being deleted", claim.name),
             CONVERGENCE_TIMEOUT,
-        )));
+        ));
     }
 
     let description = format!(
@@ -531,10 +535,10 @@ fn delete_backup_claim_step(
         name: claim.name.clone(),
         uid: claim.uid.clone(),
     };
-    Ok(Ok(Some(Step {
+    Ok(Some(Step {
         skips_confirmation: true,
         ..Step::new(format!("delete {}", claim.name), description, action)
-    })))
+    }))
 }
 
 fn plan_operator_scale_out(

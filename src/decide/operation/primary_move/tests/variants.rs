@@ -253,6 +253,7 @@ fn a_replica_with_a_filter_of_its_own_is_not_copied() {
     assert!(
         datadir_if_copyable(&snapshot, Ordinal(2))
             .unwrap_err()
+            .to_string()
             .contains("filter of its own")
     );
     datadir_if_copyable(&snapshot, Ordinal(1)).unwrap();

@@ -1,0 +1,298 @@
+//! Checks whether a replica can be rebuilt, what that would lose, and which server is copied.
+
+use crate::decide::disputed_primary::{dispute_refusal, read_only_command};
+use crate::decide::errant::primary_of_set;
+use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::loss_token::LossToken;
+use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
+use crate::decide::operation::rebuild::{RebuildRequest, describe_access_modes, member_files};
+use crate::decide::operation::scale::datadir_if_copyable;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
+use crate::decide::rules::volumes as rules;
+use crate::model::member_lookup::{member_pod, responding_server};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{Primary, Topology};
+
+/// The primary whose data the replica will get. `None`: this is a Galera cluster, or no server
+/// responds.
+pub fn find_rebuild_primary(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<Option<Ordinal>, Refusal> {
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    if let Some(refusal) = dispute_refusal(snapshot) {
+        return Err(refusal);
+    }
+
+    let found = match Topology::from_snapshot(snapshot) {
+        Topology::Galera => None,
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Some(primary),
+        Topology::Replication {
+            primary: Primary::Outside { host, port },
+        } => {
+            let summary = format!(
+                "{pod} replicates from {host}:{port}, and `rebuild` copies only within a StatefulSet"
+            );
+            let because =
+                ["take a backup of that server, and set up the replica from it again".to_owned()];
+            return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .with_evidence(because)
+                .suggest_plugin(&format!("status {name}")));
+        }
+        _ if snapshot
+            .expected_members()
+            .all(|(other, _)| responding_server(snapshot, other).is_none()) =>
+        {
+            None
+        }
+        _ => Some(primary_of_set(snapshot).ok_or_else(|| {
+            let summary =
+                format!("{name} has no single primary from which {pod} could get its data");
+            Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest_plugin(&format!("status {name}"))
+        })?),
+    };
+
+    match found {
+        Some(primary) if primary == ordinal => {
+            let summary =
+                format!("{pod} is the primary of {name}: make another server the primary first");
+            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .suggest_plugin(&format!("switchover {name}")))
+        }
+        found => Ok(found),
+    }
+}
+
+/// The refusal if clients can commit on the server. Every pod is selected at least by the governing
+/// Service of its StatefulSet, so this does not depend on which Services can be read.
+pub fn writable_refusal(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<Refusal> {
+    responding_server(snapshot, ordinal).filter(|server| !server.read_only)?;
+    let pod = snapshot.pod_name(ordinal);
+    let slices = snapshot
+        .objects
+        .endpoint_slices
+        .known()
+        .into_iter()
+        .flatten();
+    let services = slices
+        .filter(|slice| slice.endpoints.contains_key(&pod))
+        .map(|slice| format!("endpoint of service/{}: {pod}", slice.service));
+
+    let summary = format!(
+        "{pod} accepts writes, which a rebuild would delete; the primary is {}",
+        snapshot.pod_name(primary)
+    );
+    let refusal = Refusal::new(&TARGET_WRITABLE, summary)
+        .with_evidence([format!("read_only on {pod}: OFF")])
+        .with_evidence(services);
+    Some(refusal.with_commands(vec![read_only_command(snapshot, ordinal)]))
+}
+
+/// The refusal if only the primary could be the donor for a new volume. It has no replication
+/// account to pass on, and the replica's own is lost with its volume.
+pub fn lost_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(ordinal);
+    let claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    Refusal::new(&CANNOT_REBUILD_REPLICA, format!("the replication account is lost with the volume of {pod}, and no other replica has it"))
+        .with_evidence(["the StatefulSet creates a new volume: set up replication there, then rebuild the replica on it".to_owned()])
+        .suggest_kubectl(&format!("delete pvc {} --wait=false", claims.join(" ")))
+        .suggest_kubectl(&format!("delete pod {pod}"))
+        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin(&format!("rebuild {pod}"))
+}
+
+/// Refuses if no copy can be written beside the replica's data, or if replacing that data would
+/// cause a loss that was not accepted.
+pub fn copy_obstacle_refusal(
+    request: &RebuildRequest,
+    snapshot: &Snapshot,
+    (ordinal, primary): (Ordinal, Ordinal),
+    donor: Ordinal,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let pod_name = snapshot.pod_name(ordinal);
+    if let Some(why) = exclusive_mount_conflict(snapshot, ordinal) {
+        let summary = format!("the copy cannot be written beside the data of {pod_name}: {why}");
+        return Some(
+            Refusal::new(&rules::ONE_POD_ONLY, summary)
+                .with_evidence(describe_access_modes(snapshot, ordinal)),
+        );
+    }
+    if member_pod(snapshot, ordinal).is_none() {
+        let summary = format!(
+            "{pod_name} has no pod now, so it is unknown on which node its volume can be mounted"
+        );
+        return Some(
+            Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .suggest_plugin(&format!("status {name}")),
+        );
+    }
+    if let Some(refusal) = no_space_refusal(snapshot, ordinal, donor)
+        .or_else(|| external_files_refusal(snapshot, ordinal))
+    {
+        return Some(refusal);
+    }
+
+    let lost_transactions = replica_loss(snapshot, ordinal, primary)?;
+    if request
+        .accepted_loss
+        .as_ref()
+        .is_some_and(|accepted| accepted.is_same_loss(&lost_transactions))
+    {
+        return None;
+    }
+
+    let responds = responding_server(snapshot, ordinal).is_some();
+    let summary = if responds {
+        format!(
+            "{pod_name} has transactions that the primary does not have, and they would be deleted"
+        )
+    } else {
+        format!(
+            "{pod_name} does not respond, so it is unknown whether it has transactions of its own"
+        )
+    };
+    let mut refusal = Refusal::new(&SERVER_DIVERGED, summary)
+        .with_evidence([format!("deleted by a rebuild: {}", lost_transactions.0)]);
+    if responds {
+        refusal = refusal.suggest_plugin(&format!(
+            "backup errant {pod_name} --to {pod_name}-errant.sql"
+        ));
+    }
+    Some(refusal.suggest_plugin(&format!(
+        "rebuild {pod_name} --accept-data-loss={}",
+        lost_transactions.0
+    )))
+}
+
+/// Refuses if files of the old data would remain outside the data directory: binary logs with other
+/// transactions, or a redo log.
+fn external_files_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
+    let persistent_folder = snapshot
+        .server_folders(ordinal)
+        .into_iter()
+        .skip(1)
+        .find(|folder| !folder.medium.is_deleted_with_pod())?;
+
+    let pod = snapshot.pod_name(ordinal);
+    let summary = format!(
+        "{pod} has files outside of its data directory, and `rebuild` replaces only that directory"
+    );
+    let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary).with_evidence([format!(
+        "{}: {}",
+        persistent_folder.contents, persistent_folder.path
+    )]);
+    Some(refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
+}
+
+/// The refusal if the volume is too small for the copy and the old data.
+fn no_space_refusal(snapshot: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal> {
+    let needed_bytes = bytes_needed_for_copy(snapshot, donor)?;
+    let space = &member_files(snapshot, ordinal)?.space;
+    (space.available < needed_bytes).then(|| {
+        let name = &snapshot.target.name;
+        let pod = snapshot.pod_name(ordinal);
+        let summary = format!("the volume of {pod} has no room for a copy beside the old data");
+        let because = [
+            format!("space for the copy: {} MiB", needed_bytes >> 20),
+            format!("free: {} MiB", space.available >> 20),
+        ];
+        let size_gib = (space.total + needed_bytes - space.available).div_ceil(1 << 30);
+        Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+            .with_evidence(because)
+            .suggest_plugin(&format!("pvc expand {name} --size {size_gib}Gi"))
+    })
+}
+
+/// The space that a copy of the donor needs: a tenth more than its data. `None`: it is not known.
+pub fn bytes_needed_for_copy(snapshot: &Snapshot, donor: Ordinal) -> Option<u64> {
+    member_files(snapshot, donor)?
+        .data_bytes
+        .map(|bytes| bytes + bytes / 10)
+}
+
+/// The loss of the transactions that only this replica has, up to the last one. Spelled as
+/// `--accept-data-loss` requires.
+pub fn replica_loss(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<LossToken> {
+    let pod = snapshot.pod_name(ordinal);
+    let Some(replica) = responding_server(snapshot, ordinal) else {
+        return Some(LossToken(format!("{pod}:unread")));
+    };
+
+    let primary = responding_server(snapshot, primary)?;
+    let errant = replica.errant_against_primary(primary).into_iter();
+    let errant: Vec<String> = errant
+        .map(|range| format!("{pod}:{}-{}-{}", range.domain, range.server, range.to))
+        .collect();
+    (!errant.is_empty()).then(|| LossToken(errant.join("+")))
+}
+
+/// Chooses the server to copy, and returns it with its data directory. Prefers another replica, to
+/// spare the primary the load.
+pub fn choose_donor(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Result<(Ordinal, &str), Refusal> {
+    let others = snapshot
+        .expected_members()
+        .map(|(other, _)| other)
+        .filter(|other| ![ordinal, primary].contains(other));
+
+    let mut reasons = Vec::new();
+    for other in others {
+        match datadir_if_copyable(snapshot, other) {
+            Ok(_)
+                if !responding_server(snapshot, other)
+                    .is_some_and(|replica| replica.is_full_replica()) =>
+            {
+                reasons.push(format!(
+                    "{} has a replication filter, so it may lack rows",
+                    snapshot.pod_name(other)
+                ));
+            }
+            // A copy starts a new binary log, so its errant rows could no longer be detected.
+            Ok(_) if replica_loss(snapshot, other, primary).is_some() => reasons.push(format!(
+                "{} has transactions that the primary lacks",
+                snapshot.pod_name(other)
+            )),
+            Ok(datadir)
+                if replication_progress(snapshot, other, primary)
+                    == ReplicationProgress::Replicating =>
+            {
+                return Ok((other, datadir));
+            }
+            Ok(_) => reasons.push(format!(
+                "{} does not replicate from the primary",
+                snapshot.pod_name(other)
+            )),
+            Err(why) => reasons.push(format!("{}: {why}", snapshot.pod_name(other))),
+        }
+    }
+
+    let has_binlog =
+        responding_server(snapshot, primary).is_some_and(|server| server.binlog.is_enabled);
+    match member_files(snapshot, primary).filter(|_| has_binlog) {
+        Some(disk) => Ok((primary, &disk.datadir)),
+        None => {
+            reasons.push(format!(
+                "{} does not respond, or has no binary log",
+                snapshot.pod_name(primary)
+            ));
+            let summary = format!("no server of {} can be copied", snapshot.target.name);
+            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .with_evidence(reasons)
+                .suggest_plugin(&format!("status {}", snapshot.target.name)))
+        }
+    }
+}
