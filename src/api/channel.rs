@@ -55,6 +55,23 @@ pub(super) enum ExecFinalStatus {
     },
 }
 
+/// How the connection of an exec ended. The command may still run.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectionEnd {
+    #[error("the connection ended")]
+    Ended,
+    #[error("the connection broke: {0}")]
+    Broken(Box<SocketError>),
+    #[error("the connection was closed")]
+    Closed,
+    #[error("the connection was closed: {0}")]
+    ClosedWithReason(String),
+    #[error("a text message came where only binary ones are allowed")]
+    TextMessage,
+    #[error("a message came for the unknown stream {0}")]
+    UnknownStream(u8),
+}
+
 /// Why an exec was refused.
 pub(super) struct ExecOpenError {
     pub why: Why,
@@ -132,8 +149,8 @@ impl ExecChannel {
         self.socket.flush().await
     }
 
-    /// Waits for the next message. The error says how the connection ended.
-    pub(super) async fn next_message(&mut self) -> Result<ExecMessage, String> {
+    /// Waits for the next message.
+    pub(super) async fn next_message(&mut self) -> Result<ExecMessage, ConnectionEnd> {
         loop {
             if let Some(exec_message) = decode_message(self.socket.next().await)? {
                 return Ok(exec_message);
@@ -146,7 +163,7 @@ impl ExecChannel {
     pub(super) async fn exchange<T>(
         self,
         bytes: &[u8],
-        mut on_message: impl FnMut(Result<ExecMessage, String>) -> Option<T>,
+        mut on_message: impl FnMut(Result<ExecMessage, ConnectionEnd>) -> Option<T>,
     ) -> T {
         let (mut sink, mut stream) = self.socket.split();
         let close_message = self
@@ -186,21 +203,20 @@ fn stdin_messages(bytes: &[u8]) -> impl Iterator<Item = Message> + '_ {
     })
 }
 
-/// Decodes a websocket message; `None` if it carries no data. The error says how the connection
-/// ended.
+/// Decodes a websocket message; `None` if it carries no data.
 fn decode_message(
     message: Option<Result<Message, SocketError>>,
-) -> Result<Option<ExecMessage>, String> {
+) -> Result<Option<ExecMessage>, ConnectionEnd> {
     let frame = match message {
-        None => return Err("the connection ended".to_owned()),
-        Some(Err(problem)) => return Err(format!("the connection broke: {problem}")),
+        None => return Err(ConnectionEnd::Ended),
+        Some(Err(problem)) => return Err(ConnectionEnd::Broken(Box::new(problem))),
         Some(Ok(Message::Close(Some(close)))) if !close.reason.is_empty() => {
-            return Err(format!("the connection was closed: {}", close.reason));
+            return Err(ConnectionEnd::ClosedWithReason(close.reason.to_string()));
         }
-        Some(Ok(Message::Close(_))) => return Err("the connection was closed".to_owned()),
+        Some(Ok(Message::Close(_))) => return Err(ConnectionEnd::Closed),
         Some(Ok(Message::Binary(frame))) => frame,
         Some(Ok(Message::Text(_))) => {
-            return Err("a text message came where only binary ones are allowed".to_owned());
+            return Err(ConnectionEnd::TextMessage);
         }
         // The websocket library answers pings.
         Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => return Ok(None),
@@ -217,7 +233,7 @@ fn decode_message(
         STDERR_STREAM => Ok(Some(ExecMessage::Stderr(payload))),
         STATUS_STREAM => Ok(Some(ExecMessage::Ended(parse_status(&payload)))),
         CLOSE_STREAM_MARKER => Ok(None),
-        other => Err(format!("a message came for the unknown stream {other}")),
+        other => Err(ConnectionEnd::UnknownStream(other)),
     }
 }
 

@@ -6,7 +6,9 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
+use super::channel::{
+    ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message,
+};
 use super::{Api, PodRef};
 
 /// How long output may still arrive after the exit code: the API server copies each stream
@@ -85,8 +87,9 @@ async fn exec_with_timeout(
 enum OutputEnd {
     Complete,
     LimitExceeded,
-    /// The connection ended, for this reason.
-    ConnectionEnded(String),
+    ConnectionEnded(ConnectionEnd),
+    /// The final status has arrived, and the time for late output has passed.
+    AfterFinalStatus,
 }
 
 async fn exec_and_collect(
@@ -131,7 +134,7 @@ async fn exec_and_collect(
     };
     let output_end = tokio::select! {
         output_end = collecting => output_end,
-        () = grace => OutputEnd::ConnectionEnded(String::new()),
+        () = grace => OutputEnd::AfterFinalStatus,
     };
 
     match (output_end, final_status) {
@@ -157,6 +160,7 @@ async fn exec_and_collect(
         (OutputEnd::ConnectionEnded(reason), None) => {
             ExecOutcome::MayHaveRun(Why::Failed(format!("no exit code arrived: {reason}")))
         }
+        (OutputEnd::AfterFinalStatus, None) => unreachable!("the final status was stored first"),
     }
 }
 

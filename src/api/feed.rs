@@ -2,23 +2,26 @@
 
 use tokio::sync::mpsc;
 
-use crate::model::fact::Why;
-
-use super::channel::{ExecFinalStatus, ExecMessage, why_from_exec_message};
+use super::channel::{ExecFinalStatus, ExecMessage};
 use super::transfer::{
-    REPORT_FAILURE_TRAP, find_reported_value, flush_or_receive, start_script, with_idle_timeout,
+    REPORT_FAILURE_TRAP, TransferError, find_reported_value, flush_or_receive, start_script,
+    with_idle_timeout,
 };
 use super::{Api, PodRef};
 
 /// How much of the end of stdout and of stderr is kept.
 const OUTPUT_TAIL_BYTES: usize = 16 << 10;
 
+/// Why a script did not process all of its input.
 #[derive(Debug)]
-pub enum ScriptError<E> {
+pub enum FeedError<E> {
     /// The input could not be produced.
     Input(E),
     /// The script failed, or the connection to it broke.
-    Failed { stderr: String, why: Why },
+    Failed {
+        stderr: String,
+        cause: TransferError,
+    },
 }
 
 /// Runs a script with `input` as its stdin, until it prints `done_line`. Returns at the first
@@ -29,27 +32,27 @@ pub async fn run_script_with_input<E>(
     script: &str,
     input: &mut mpsc::Receiver<Result<Vec<u8>, E>>,
     done_line: &str,
-) -> Result<(), ScriptError<E>> {
+) -> Result<(), FeedError<E>> {
     let mut stdout = OutputTail::default();
     let mut stderr = OutputTail::default();
-    let to_error = |stderr: &OutputTail, why| ScriptError::Failed {
+    let to_error = |stderr: &OutputTail, cause| FeedError::Failed {
         stderr: stderr.complete_lines(),
-        why,
+        cause,
     };
     let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}"))
         .await
-        .map_err(|why| to_error(&stderr, why))?;
+        .map_err(|cause| to_error(&stderr, cause))?;
 
     let mut has_input = true;
     let end = loop {
         let mut received = flush_or_receive(&mut exec)
             .await
-            .map_err(|why| to_error(&stderr, why))?;
+            .map_err(|cause| to_error(&stderr, cause))?;
         if received.is_none() {
             tokio::select! {
-                next = with_idle_timeout(exec.next_message()) => received = Some(next.map_err(|why| to_error(&stderr, why))?),
+                next = with_idle_timeout(exec.next_message()) => received = Some(next.map_err(|cause| to_error(&stderr, cause))?),
                 bytes = input.recv(), if has_input => match bytes {
-                    Some(bytes) => exec.queue_stdin(&bytes.map_err(ScriptError::Input)?),
+                    Some(bytes) => exec.queue_stdin(&bytes.map_err(FeedError::Input)?),
                     None => has_input = false,
                 },
             }
@@ -77,11 +80,14 @@ pub async fn run_script_with_input<E>(
         }
     };
 
-    let why = match end {
-        ExecFinalStatus::Error { message, .. } => why_from_exec_message(message),
-        ExecFinalStatus::Exited(code) => Why::Failed(stderr.failure_reason(code)),
+    let cause = match end {
+        ExecFinalStatus::Error {
+            message,
+            has_not_run,
+        } => TransferError::from_exec_message(message, has_not_run),
+        ExecFinalStatus::Exited(code) => stderr.failure_reason(code),
     };
-    Err(to_error(&stderr, why))
+    Err(to_error(&stderr, cause))
 }
 
 #[derive(Default)]
@@ -100,15 +106,18 @@ impl OutputTail {
     }
 
     /// The last error of the client, or else the last message of the script.
-    fn failure_reason(&self, code: i32) -> String {
+    fn failure_reason(&self, code: i32) -> TransferError {
         let text = self.complete_lines();
         let mut messages = text.lines().rev().filter(|line| {
             !matches!(*line, "" | ".") && find_reported_value(line, "exit").is_none()
         });
         let error = messages.clone().find(|line| line.starts_with("ERROR"));
-        error.or_else(|| messages.next()).map_or_else(
-            || format!("the script ended with exit code {code}"),
-            str::to_owned,
-        )
+        match error.or_else(|| messages.next()) {
+            Some(line) => TransferError::ScriptFailed {
+                stderr_tail: line.to_owned(),
+                reported_cause: None,
+            },
+            None => TransferError::ScriptFailedSilently { code },
+        }
     }
 }

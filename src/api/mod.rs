@@ -31,6 +31,7 @@ pub mod names;
 pub mod neighbours;
 pub mod objects;
 pub mod other_writers;
+pub mod permission;
 pub mod pod_log;
 pub mod reachability;
 pub mod script;

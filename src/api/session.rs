@@ -117,7 +117,7 @@ impl ExecSession {
                 Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
                     return Err(why_from_exec_message(message));
                 }
-                Err(reason) => return Err(self.failure_with_stderr(&reason)),
+                Err(reason) => return Err(self.failure_with_stderr(&reason.to_string())),
             }
             if self.stdout.len() + self.stderr.len() > MAX_SAMPLE_BYTES {
                 return Err(Why::Failed(format!(

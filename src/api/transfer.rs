@@ -14,11 +14,14 @@ use tokio::time::timeout;
 use crate::model::fact::Why;
 
 use super::channel::duplex::DuplexChannel;
-use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
+use super::channel::{ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage};
 use super::script::SCRIPT_LOADER_ARGV;
 use super::{Api, PodRef};
 
 pub mod chunks;
+mod error;
+
+pub use error::{FileTransferError, TransferError};
 
 /// The beginning of every line that a script prints for this program.
 const REPORT_PREFIX: &str = "kubectl-mariadb: ";
@@ -40,30 +43,6 @@ pub struct ReceivedFile {
     pub stderr: String,
 }
 
-/// Why a transfer has failed.
-#[derive(Debug)]
-pub enum TransferError {
-    /// Reading or writing the local file failed.
-    Local(io::Error),
-    Remote(Why),
-}
-
-impl TransferError {
-    /// Converts the error to a `Why`. `describe_local` converts an error of the local file.
-    pub fn into_why(self, describe_local: impl FnOnce(io::Error) -> Why) -> Why {
-        match self {
-            Self::Local(problem) => describe_local(problem),
-            Self::Remote(why) => why,
-        }
-    }
-}
-
-impl From<Why> for TransferError {
-    fn from(why: Why) -> Self {
-        Self::Remote(why)
-    }
-}
-
 /// Runs a script whose stdout is a file, and passes the file to `on_data` in pieces. After an
 /// error, only a part has been passed on.
 pub async fn receive_file(
@@ -71,7 +50,7 @@ pub async fn receive_file(
     pod: &PodRef,
     script: &str,
     mut on_data: impl AsyncFnMut(&[u8]) -> io::Result<()>,
-) -> Result<ReceivedFile, TransferError> {
+) -> Result<ReceivedFile, FileTransferError> {
     let mut exec = start_script(api, pod, script).await?;
     let mut digest = Sha256::new();
     let mut size = 0_u64;
@@ -82,12 +61,11 @@ pub async fn receive_file(
             ExecMessage::Stdout(bytes) => {
                 digest.update(&bytes);
                 size += bytes.len() as u64;
-                on_data(&bytes).await.map_err(TransferError::Local)?;
+                on_data(&bytes).await.map_err(FileTransferError::Local)?;
             }
             ExecMessage::Stderr(bytes) => stderr.push(&bytes),
             ExecMessage::Ended(_) if stderr.reported_value("sent").is_some() => {
-                let why = "the end of the file was lost on the way from the container: run the command again";
-                return Err(Why::Failed(why.to_owned()).into());
+                return Err(TransferError::EndLost.into());
             }
             ExecMessage::Ended(end) => return Err(stderr.failure_reason(end).into()),
         }
@@ -119,7 +97,7 @@ pub async fn send_file(
     script: &str,
     file: &mut dyn Read,
     done_line: &str,
-) -> Result<(), TransferError> {
+) -> Result<(), FileTransferError> {
     let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}")).await?;
     let mut buffer = vec![0; READ_BUFFER_BYTES];
     let mut stderr = ScriptStderr::default();
@@ -133,7 +111,7 @@ pub async fn send_file(
             flush_or_receive(&mut exec).await?
         };
         match received {
-            None => match file.read(&mut buffer).map_err(TransferError::Local)? {
+            None => match file.read(&mut buffer).map_err(FileTransferError::Local)? {
                 0 => {
                     exec.close_stdin();
                     is_sent = true;
@@ -166,32 +144,33 @@ pub(super) async fn start_script(
     api: &Api,
     pod: &PodRef,
     script: &str,
-) -> Result<DuplexChannel, Why> {
+) -> Result<DuplexChannel, TransferError> {
     api.refresh_credential().await;
-    let mut exec = DuplexChannel::new(
-        ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV)
-            .await
-            .map_err(|error| error.why)?,
-    );
+    let channel = match ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV).await {
+        Ok(channel) => channel,
+        Err(error) if error.has_not_run => return Err(TransferError::NotRun(error.why)),
+        Err(error) => return Err(TransferError::MayHaveRun(error.why)),
+    };
+
+    let mut exec = DuplexChannel::new(channel);
     exec.queue_stdin(script.as_bytes());
     Ok(exec)
 }
 
-pub(super) async fn with_idle_timeout(
-    next: impl Future<Output = Result<ExecMessage, String>>,
-) -> Result<ExecMessage, Why> {
-    timeout(IDLE_TIMEOUT, next)
-        .await
-        .map_err(|_| Why::TimedOut(IDLE_TIMEOUT))?
-        .map_err(Why::Failed)
+pub(super) async fn with_idle_timeout<T>(
+    next: impl Future<Output = Result<T, ConnectionEnd>>,
+) -> Result<T, TransferError> {
+    match timeout(IDLE_TIMEOUT, next).await {
+        Ok(received) => Ok(received?),
+        Err(_) => Err(TransferError::MayHaveRun(Why::TimedOut(IDLE_TIMEOUT))),
+    }
 }
 
 /// Waits until all queued input has been sent (`None`) or output arrives, within the idle timeout.
-pub(super) async fn flush_or_receive(exec: &mut DuplexChannel) -> Result<Option<ExecMessage>, Why> {
-    timeout(IDLE_TIMEOUT, exec.flush_or_receive())
-        .await
-        .map_err(|_| Why::TimedOut(IDLE_TIMEOUT))?
-        .map_err(Why::Failed)
+pub(super) async fn flush_or_receive(
+    exec: &mut DuplexChannel,
+) -> Result<Option<ExecMessage>, TransferError> {
+    with_idle_timeout(exec.flush_or_receive()).await
 }
 
 /// The stderr of a script.
@@ -210,10 +189,13 @@ impl ScriptStderr {
         find_reported_value(self.0.get(..=self.0.rfind('\n')?)?, name)
     }
 
-    fn failure_reason(&self, end: ExecFinalStatus) -> Why {
+    fn failure_reason(&self, end: ExecFinalStatus) -> TransferError {
         let code = match end {
             ExecFinalStatus::Exited(code) => code,
-            ExecFinalStatus::Error { message, .. } => return why_from_exec_message(message),
+            ExecFinalStatus::Error {
+                message,
+                has_not_run,
+            } => return TransferError::from_exec_message(message, has_not_run),
         };
 
         let lines: Vec<&str> = self
@@ -221,16 +203,27 @@ impl ScriptStderr {
             .lines()
             .map(str::trim)
             .filter(|line| {
-                !matches!(*line, "" | ".") && find_reported_value(line, "exit").is_none()
+                !matches!(*line, "" | ".")
+                    && find_reported_value(line, "exit").is_none()
+                    && find_reported_cause(line).is_none()
             })
             .collect();
-        let last_lines = lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..].join("; ");
-        Why::Failed(if last_lines.is_empty() {
-            format!("the script ended with exit code {code}")
-        } else {
-            last_lines
-        })
+        if lines.is_empty() {
+            return TransferError::ScriptFailedSilently { code };
+        }
+
+        TransferError::ScriptFailed {
+            stderr_tail: lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..].join("; "),
+            reported_cause: find_reported_cause(&self.0).map(str::to_owned),
+        }
     }
+}
+
+/// Finds the line `kubectl-mariadb: cause NAME`, with which a failing script names a cause that its
+/// caller handles. The line is not shown to the user.
+#[must_use]
+pub fn find_reported_cause(stderr: &str) -> Option<&str> {
+    find_reported_value(stderr, "cause")
 }
 
 /// Finds the value in a line `kubectl-mariadb: NAME VALUE` of a script's stderr.

@@ -12,6 +12,7 @@ use crate::model::operator::{BackupKind, OperatorApiGroup};
 
 use super::error::ApiError;
 use super::objects::{list_objects, operator_group_path};
+use super::permission::MayBeForbidden;
 use super::{Api, ApiRequest, raw};
 
 /// The field manager of all changes.
@@ -69,24 +70,35 @@ impl ResourceKind {
 }
 
 /// Why a change was not made, or may not have been made.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeFailure {
     /// The user lacks this permission.
+    #[error("you may not {0}")]
     Forbidden(String),
     /// An object of that name already exists.
+    #[error("an object of that name exists already")]
     AlreadyExists,
     /// The object does not exist, or was replaced by another one of the same name.
+    #[error("the object does not exist any more")]
     NotFound,
     /// Another client has changed the object since it was read.
+    #[error("another client changed it in the meantime")]
     Conflict,
     /// Admission, a quota or a policy rejected the change, with this message.
+    #[error("{0}")]
     Rejected(String),
+    /// The database server returned this error for a statement.
+    #[error("{code} {message}")]
+    SqlError { code: u32, message: String },
     /// The change was certainly not made, because the program that would make it never ran.
+    #[error("{0}")]
     NotRun(String),
     /// The change cannot be made right now: a PodDisruptionBudget refuses an eviction, or a quota
     /// is being updated. Holds the message of the API server.
+    #[error("{0}")]
     Busy(String),
     /// The response was lost, so the change may have been made.
+    #[error("it is unknown whether the change was made: {0}")]
     OutcomeUnknown(String),
 }
 
@@ -119,25 +131,21 @@ impl From<ApiError> for ChangeFailure {
     }
 }
 
+/// For a request that was made to read a fact.
 impl From<ChangeFailure> for Why {
     fn from(failure: ChangeFailure) -> Self {
         match failure {
             ChangeFailure::Forbidden(permission) => Self::Forbidden(permission),
-            ChangeFailure::AlreadyExists => {
-                Self::Failed("an object of that name exists already".to_owned())
-            }
-            ChangeFailure::NotFound => {
-                Self::Failed("the object does not exist any more".to_owned())
-            }
-            ChangeFailure::Conflict => {
-                Self::Failed("another client changed it in the meantime".to_owned())
-            }
-            ChangeFailure::Rejected(message)
-            | ChangeFailure::NotRun(message)
-            | ChangeFailure::Busy(message) => Self::Failed(message),
-            ChangeFailure::OutcomeUnknown(message) => Self::Failed(format!(
-                "it is unknown whether the change was made: {message}"
-            )),
+            other => Self::Failed(other.to_string()),
+        }
+    }
+}
+
+impl MayBeForbidden for ChangeFailure {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::Forbidden(permission) => Some(permission),
+            _ => None,
         }
     }
 }
@@ -358,16 +366,16 @@ pub struct ObservedSpec<'a> {
 /// Applies `change` to the spec of an object, and fails with [`ChangeFailure::Conflict`] if the
 /// spec has changed since it was observed (safety E4). The object is read first, because a JSON
 /// patch cannot add a field below an optional object that does not exist.
-pub async fn edit_spec(
+pub async fn edit_spec<E: std::error::Error>(
     api: &Api,
     resource_kind: ResourceKind,
     observed: ObservedSpec<'_>,
-    change: impl FnOnce(&mut Value) -> Result<(), String>,
+    change: impl FnOnce(&mut Value) -> Result<(), E>,
     dry_run: bool,
 ) -> Result<Value, ChangeFailure> {
     let object = read_object(api, resource_kind, observed.namespace, observed.name).await?;
-    let operations =
-        build_spec_patch(&object, observed, change).map_err(ChangeFailure::Rejected)?;
+    let operations = build_spec_patch(&object, observed, change)
+        .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
     apply_json_patch(
         api,
         resource_kind,
@@ -381,11 +389,11 @@ pub async fn edit_spec(
 
 /// Builds the JSON patch that applies `change` to the spec of `object`, after tests of the observed
 /// uid and generation.
-fn build_spec_patch(
+fn build_spec_patch<E>(
     object: &Value,
     observed: ObservedSpec<'_>,
-    change: impl FnOnce(&mut Value) -> Result<(), String>,
-) -> Result<Value, String> {
+    change: impl FnOnce(&mut Value) -> Result<(), E>,
+) -> Result<Value, E> {
     let mut changed = object.clone();
     change(&mut changed["spec"])?;
 

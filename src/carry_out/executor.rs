@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::api::permission::MayBeForbidden;
 use crate::api::writes::{
     ChangeFailure, ObservedSpec, ResourceKind, create_object, delete_object, edit_spec, read_object,
 };
@@ -641,9 +642,9 @@ impl StepExecutor<'_> {
             runner.run_trial_start(&trial_helper),
             Box::pin(self.read_state_files(snapshot, reads, false))
         );
-        let trial = trial.map_err(|why| match why {
-            Why::Forbidden(permission) => ChangeFailure::Forbidden(permission),
-            why => ChangeFailure::Rejected(format!("the trial start: {why}")),
+        let trial = trial.map_err(|error| match error.missing_permission() {
+            Some(permission) => ChangeFailure::Forbidden(permission.to_owned()),
+            None => ChangeFailure::Rejected(format!("the trial start: {error}")),
         })?;
 
         Ok(Some(match state_files?.1.into_values().next() {
@@ -800,9 +801,9 @@ impl StepExecutor<'_> {
         };
 
         let result = runner.write_grastate(&helper, change).await;
-        result.map_err(|why| {
+        result.map_err(|error| {
             runner.change_failure(format!(
-                "grastate.dat of {}: {why}",
+                "grastate.dat of {}: {error}",
                 ordinal.pod_name(&set.name)
             ))
         })
@@ -831,9 +832,9 @@ impl StepExecutor<'_> {
         };
 
         let result = runner.write_gvwstate(&helper).await;
-        result.map_err(|why| {
+        result.map_err(|error| {
             runner.change_failure(format!(
-                "gvwstate.dat of {}: {why}",
+                "gvwstate.dat of {}: {error}",
                 ordinal.pod_name(&set.name)
             ))
         })
@@ -861,9 +862,9 @@ impl StepExecutor<'_> {
         let result = runner
             .write_grastate(&helper, &GrastateChange::reset())
             .await;
-        result.map_err(|why| {
+        result.map_err(|error| {
             runner.change_failure(format!(
-                "grastate.dat of {}: {why}",
+                "grastate.dat of {}: {error}",
                 ordinal.pod_name(&set.name)
             ))
         })

@@ -1,6 +1,7 @@
 //! Helper pods: checked by a dry run, created, used, deleted. If this program dies, the Job
 //! controller ends and deletes them.
 
+mod error;
 mod init_containers;
 mod progress;
 mod trial;
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::exec::{ExecOutcome, exec_until_line};
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
+use crate::api::permission::MayBeForbidden;
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::script::SCRIPT_LOADER_ARGV;
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
@@ -26,7 +28,7 @@ use crate::decide::helper::{
     missing_provider, parse_server_version,
 };
 use crate::decide::operation::plan::action_results::ImageTestResult;
-use crate::failure::{Failure, FailureKind as Trouble};
+use crate::failure::{Failure, FailureKind};
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Pod;
@@ -36,6 +38,7 @@ use crate::model::snapshot::Snapshot;
 use crate::observe::probe;
 use crate::process::Clock;
 
+pub use error::HelperPodError;
 use progress::{HelperPodState, has_job_ended, helper_pod_state, is_volume_node_missing};
 
 /// The time limit for the start of a helper pod. It starts within seconds, but attaching a volume
@@ -197,7 +200,10 @@ impl<'a> HelperRunner<'a> {
             let found = self
                 .with_pod(helper, |pod| self.read_state_files(helper, pod))
                 .await;
-            (helper.ordinal, found.unwrap_or_else(Fact::Unknown))
+            (
+                helper.ordinal,
+                found.unwrap_or_else(|error| Fact::Unknown(error.into())),
+            )
         });
         join_all(checks).await.into_iter().collect()
     }
@@ -210,7 +216,7 @@ impl<'a> HelperRunner<'a> {
     ) -> BTreeMap<Ordinal, RecoveredPosition> {
         let recoveries = helpers.iter().map(|helper| async move {
             let log = Box::pin(self.run_with_host_name_fallback(helper, snapshot)).await;
-            let recovered = match log {
+            let recovered = match log.map_err(Why::from) {
                 Ok(Fact::Known(log)) => parse_helper_output(&log),
                 Ok(Fact::Unknown(why)) | Err(why) => RecoveredPosition {
                     recovered_by: RecoveredBy::Helper,
@@ -228,22 +234,23 @@ impl<'a> HelperRunner<'a> {
         &self,
         helper: &Helper,
         change: &GrastateChange,
-    ) -> Result<(), Why> {
+    ) -> Result<(), HelperPodError> {
         let log = self.with_pod(helper, |pod| self.read_log(pod)).await?;
         match log {
-            Fact::Known(log) => confirm_grastate_written(&log, change)
-                .map_err(|error| Why::Failed(error.to_string())),
-            Fact::Unknown(why) => Err(why),
+            Fact::Known(log) => {
+                confirm_grastate_written(&log, change).map_err(HelperPodError::WriteNotConfirmed)
+            }
+            Fact::Unknown(why) => Err(HelperPodError::LogUnknown(why)),
         }
     }
 
     /// Writes `gvwstate.dat`. After an error, the file may or may not have been written.
-    pub async fn write_gvwstate(&self, helper: &Helper) -> Result<(), Why> {
+    pub async fn write_gvwstate(&self, helper: &Helper) -> Result<(), HelperPodError> {
         match self.with_pod(helper, |pod| self.read_log(pod)).await? {
             Fact::Known(log) => {
-                confirm_gvwstate_written(&log).map_err(|error| Why::Failed(error.to_string()))
+                confirm_gvwstate_written(&log).map_err(HelperPodError::WriteNotConfirmed)
             }
-            Fact::Unknown(why) => Err(why),
+            Fact::Unknown(why) => Err(HelperPodError::LogUnknown(why)),
         }
     }
 
@@ -258,20 +265,21 @@ impl<'a> HelperRunner<'a> {
                     ImageTestResult::Version,
                 ),
             }),
-            Err(Why::Failed(why)) => Ok(ImageTestResult::Unusable(why)),
-            Ok(Fact::Unknown(why)) | Err(why) => {
-                Err(ChangeFailure::OutcomeUnknown(why.to_string()))
+            Ok(Fact::Unknown(why)) => Err(ChangeFailure::OutcomeUnknown(why.to_string())),
+            Err(error) if error.missing_permission().is_some() => {
+                Err(ChangeFailure::OutcomeUnknown(error.to_string()))
             }
+            Err(error) => Ok(ImageTestResult::Unusable(error.to_string())),
         }
     }
 
     /// Runs `work` while the helper pod runs, waits for the pod to end, and returns its log. `work`
     /// is skipped if the pod had nothing to do and has already ended.
-    pub async fn run_to_completion<F: Future<Output = Result<(), Why>>>(
+    pub async fn run_to_completion<E: From<HelperPodError>, F: Future<Output = Result<(), E>>>(
         &self,
         helper: &Helper,
         work: impl FnOnce(Pod) -> F,
-    ) -> Result<String, Why> {
+    ) -> Result<String, E> {
         let created_job = self.create_job(helper).await?;
         let running = async {
             let pod = self.wait_until_usable(helper, &created_job).await?;
@@ -279,11 +287,10 @@ impl<'a> HelperRunner<'a> {
                 work(pod).await?;
             }
             let ended_pod = self.wait_for_end(helper, &created_job).await?;
-            self.read_log(ended_pod)
-                .await
-                .known()
-                .cloned()
-                .map_err(Clone::clone)
+            match self.read_log(ended_pod).await {
+                Fact::Known(log) => Ok(log),
+                Fact::Unknown(why) => Err(E::from(HelperPodError::LogUnknown(why))),
+            }
         };
 
         let log = Box::pin(running).await;
@@ -292,28 +299,31 @@ impl<'a> HelperRunner<'a> {
     }
 
     /// Waits until a running helper pod has ended.
-    async fn wait_for_end(&self, helper: &Helper, created_job: &CreatedJob) -> Result<Pod, Why> {
+    async fn wait_for_end(
+        &self,
+        helper: &Helper,
+        created_job: &CreatedJob,
+    ) -> Result<Pod, HelperPodError> {
         let started_at = Instant::now();
         while started_at.elapsed() < helper.kind.lifetime() {
             match self
                 .find_job_pod(created_job)
                 .await
-                .map_err(why_from_failure)?
+                .map_err(HelperPodError::PodsNotListed)?
             {
                 Some(pod) if matches!(helper_pod_state(&pod), HelperPodState::Ended) => {
                     return Ok(pod);
                 }
                 Some(_) => {}
                 // Evicted, or its node was drained: a Job makes no second one.
-                None => return Err(Why::Failed("its helper pod was deleted".to_owned())),
+                None => return Err(HelperPodError::Deleted),
             }
             sleep(self.check_interval).await;
         }
 
-        Err(Why::Failed(format!(
-            "its helper pod did not finish within {} s",
-            helper.kind.lifetime().as_secs()
-        )))
+        Err(HelperPodError::FinishTimedOut {
+            limit: helper.kind.lifetime(),
+        })
     }
 
     /// Deletes the remaining Jobs, and returns the names of those whose deletion is not confirmed:
@@ -377,11 +387,11 @@ impl<'a> HelperRunner<'a> {
         &self,
         helper: &Helper,
         work: impl FnOnce(Pod) -> F,
-    ) -> Result<T, Why> {
+    ) -> Result<T, HelperPodError> {
         let created_job = self.create_job(helper).await?;
         let result = match self.wait_until_usable(helper, &created_job).await {
             Ok(pod) => Ok(work(pod).await),
-            Err(why) => Err(why),
+            Err(error) => Err(error),
         };
 
         // A pod that has ended, or that only reads, does no harm while its node removes it.
@@ -411,7 +421,7 @@ impl<'a> HelperRunner<'a> {
             || self.remove_and_wait(created_job).await
     }
 
-    async fn create_job(&self, helper: &Helper) -> Result<CreatedJob, Why> {
+    async fn create_job(&self, helper: &Helper) -> Result<CreatedJob, HelperPodError> {
         let created = match self.request_job(helper).await {
             Err(ChangeFailure::AlreadyExists) => {
                 self.remove_earlier_job(helper).await?;
@@ -420,24 +430,22 @@ impl<'a> HelperRunner<'a> {
             created => created,
         };
 
-        let why_uncertain = |message: &str| {
-            Why::Failed(format!(
-                "it is unknown whether its helper pod {} was created ({message}); it ends by itself within {} s",
-                helper.name,
-                helper.kind.lifetime().as_secs()
-            ))
+        let may_have_been_created = |reason: &str| HelperPodError::MayHaveBeenCreated {
+            job: helper.name.clone(),
+            reason: reason.to_owned(),
+            lifetime: helper.kind.lifetime(),
         };
         let job = created.map_err(|denied| match denied {
             ChangeFailure::OutcomeUnknown(message) => {
                 self.may_have_run.set(true);
-                why_uncertain(&message)
+                may_have_been_created(&message)
             }
             other => other.into(),
         })?;
 
         // A Job is never watched or deleted by its name alone.
         let uid = object_uid(&job)
-            .ok_or_else(|| why_uncertain("the response of the API server contains no uid"))?
+            .ok_or_else(|| may_have_been_created("the response of the API server contains no uid"))?
             .to_owned();
         self.pending_jobs
             .borrow_mut()
@@ -470,7 +478,7 @@ impl<'a> HelperRunner<'a> {
     }
 
     /// Deletes the Job of an earlier command, if it is a helper of this StatefulSet and has ended.
-    async fn remove_earlier_job(&self, helper: &Helper) -> Result<(), Why> {
+    async fn remove_earlier_job(&self, helper: &Helper) -> Result<(), HelperPodError> {
         let job =
             match read_object(self.api, ResourceKind::Jobs, self.namespace, &helper.name).await {
                 Ok(job) => job,
@@ -485,28 +493,24 @@ impl<'a> HelperRunner<'a> {
             && job["metadata"]["ownerReferences"][0]["uid"]
                 == helper.job_manifest["metadata"]["ownerReferences"][0]["uid"];
         if !is_ours {
-            return Err(Why::Failed(format!(
-                "there is a Job {} that is not a helper of this StatefulSet",
-                helper.name
-            )));
+            return Err(HelperPodError::ForeignJob {
+                job: helper.name.clone(),
+            });
         }
 
         if !has_job_ended(&job) {
             let since = job["metadata"]["creationTimestamp"]
                 .as_str()
                 .unwrap_or("an unknown time");
-            let seconds = helper.kind.lifetime().as_secs();
-            return Err(Why::Failed(format!(
-                "a helper pod of another command is running (Job {}, since {since}); it ends by itself within {seconds} s",
-                helper.name
-            )));
+            return Err(HelperPodError::EarlierJobRunning {
+                job: helper.name.clone(),
+                since: since.to_owned(),
+                lifetime: helper.kind.lifetime(),
+            });
         }
 
-        let uid = object_uid(&job).ok_or_else(|| {
-            Why::Failed(format!(
-                "the response of the API server contains no uid of the ended Job {}",
-                helper.name
-            ))
+        let uid = object_uid(&job).ok_or_else(|| HelperPodError::EarlierJobWithoutUid {
+            job: helper.name.clone(),
         })?;
         let created_job = CreatedJob {
             name: helper.name.clone(),
@@ -515,10 +519,9 @@ impl<'a> HelperRunner<'a> {
         if self.remove_and_wait(&created_job).await {
             Ok(())
         } else {
-            Err(Why::Failed(format!(
-                "the ended Job {} could not be deleted",
-                helper.name
-            )))
+            Err(HelperPodError::EarlierJobNotDeleted {
+                job: helper.name.clone(),
+            })
         }
     }
 
@@ -528,7 +531,7 @@ impl<'a> HelperRunner<'a> {
         &self,
         helper: &Helper,
         created_job: &CreatedJob,
-    ) -> Result<Pod, Why> {
+    ) -> Result<Pod, HelperPodError> {
         let started_at = Instant::now();
         let (accepts_running, accepts_ended) = match helper.kind {
             HelperKind::Inspect | HelperKind::BackupStorage | HelperKind::TemporaryServer => {
@@ -552,7 +555,7 @@ impl<'a> HelperRunner<'a> {
             let pod = self
                 .find_job_pod(created_job)
                 .await
-                .map_err(why_from_failure)?;
+                .map_err(HelperPodError::PodsNotListed)?;
             let state = pod.as_ref().map_or(
                 HelperPodState::Pending("its pod was not created yet".to_owned()),
                 helper_pod_state,
@@ -565,15 +568,11 @@ impl<'a> HelperRunner<'a> {
                 (HelperPodState::Running, Some(pod)) if accepts_running => return Ok(pod.clone()),
                 (HelperPodState::Ended, Some(pod)) if accepts_ended => return Ok(pod.clone()),
                 (HelperPodState::Ended, _) => {
-                    return Err(Why::Failed(
-                        "its helper pod ended before it could be used".to_owned(),
-                    ));
+                    return Err(HelperPodError::EndedEarly);
                 }
-                (HelperPodState::CannotStart(why), _) => {
-                    let log = self.note_blocked_start(helper, pod.as_ref()).await;
-                    return Err(Why::Failed(format!(
-                        "its helper pod does not start: {why}{log}"
-                    )));
+                (HelperPodState::CannotStart(reason), _) => {
+                    let init_log = self.note_blocked_start(helper, pod.as_ref()).await;
+                    return Err(HelperPodError::CannotStart { reason, init_log });
                 }
                 (HelperPodState::Pending(why), _) => why,
                 (HelperPodState::Running, _) => String::new(),
@@ -593,13 +592,14 @@ impl<'a> HelperRunner<'a> {
                 _ => START_TIMEOUT,
             };
             if started_at.elapsed() >= limit {
-                let seconds = limit.as_secs();
-                return Err(Why::Failed(if has_started {
-                    format!("its helper pod did not finish within {seconds} s")
-                } else {
-                    let log = self.note_blocked_start(helper, pod.as_ref()).await;
-                    format!("its helper pod did not start within {seconds} s: {wait_reason}{log}")
-                }));
+                if has_started {
+                    return Err(HelperPodError::FinishTimedOut { limit });
+                }
+                return Err(HelperPodError::StartTimedOut {
+                    limit,
+                    reason: wait_reason,
+                    init_log: self.note_blocked_start(helper, pod.as_ref()).await,
+                });
             }
             sleep(self.check_interval).await;
         }
@@ -698,7 +698,7 @@ impl<'a> HelperRunner<'a> {
                         Err(failure)
                             if matches!(
                                 failure.kind,
-                                Trouble::Forbidden | Trouble::Unauthorized
+                                FailureKind::Forbidden | FailureKind::Unauthorized
                             ) =>
                         {
                             return false;
@@ -716,10 +716,6 @@ impl<'a> HelperRunner<'a> {
         }
         is_gone
     }
-}
-
-fn why_from_failure(failure: Failure) -> Why {
-    Why::Failed(failure.message)
 }
 
 fn object_uid(object: &Value) -> Option<&str> {

@@ -7,6 +7,7 @@ use crate::api::exec::{ExecOutcome, exec_until_line};
 use crate::api::script::{
     CLIENT_SHELL_FUNCTIONS, SCRIPT_LOADER_ARGV, append_minified, shell_assignments,
 };
+use crate::api::transfer::find_reported_cause;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::Why;
@@ -21,35 +22,40 @@ const MAX_OUTPUT_BYTES: usize = 1 << 20;
 const STDERR_LINES_IN_ERROR: usize = 3;
 
 /// Why the completion of a script is not confirmed.
-pub(super) enum PodScriptError {
+#[derive(Debug, thiserror::Error)]
+pub enum PodScriptError {
+    #[error("{pod}: {stderr_tail} (exit code {code})")]
     Failed {
+        pod: String,
         code: i32,
         stderr_tail: String,
+        /// The value of the line `kubectl-mariadb: cause NAME`, if the script printed one.
+        reported_cause: Option<String>,
     },
-    NotRun(Why),
+    /// The script did not run.
+    #[error("{pod}: {why}")]
+    NotRun { pod: String, why: Why },
     /// The connection was lost: it is unknown how far the script got, and it may still run.
-    MayHaveRun(Why),
+    #[error("{pod}: {why}")]
+    MayHaveRun { pod: String, why: Why },
 }
 
 impl PodScriptError {
     /// Converts the error of an idempotent script. `action` names the script in the message.
     pub(super) fn into_change_failure(self, action: &str) -> ChangeFailure {
         match self {
-            Self::Failed { code, stderr_tail } => ChangeFailure::Rejected(format!(
+            Self::Failed {
+                code, stderr_tail, ..
+            } => ChangeFailure::Rejected(format!(
                 "{action} ended with exit code {code}: {stderr_tail}"
             )),
-            Self::NotRun(why) => ChangeFailure::OutcomeUnknown(format!("it did not run: {why}")),
-            Self::MayHaveRun(why) => ChangeFailure::OutcomeUnknown(why.to_string()),
-        }
-    }
-
-    pub(super) fn into_why(self, pod: &str) -> Why {
-        Why::Failed(match self {
-            Self::Failed { code, stderr_tail } => {
-                format!("{pod}: {stderr_tail} (exit code {code})")
+            // `ChangeFailure::NotRun` would say that the whole step has changed nothing. But an
+            // earlier part of the step, or an earlier attempt, may have.
+            Self::NotRun { why, .. } => {
+                ChangeFailure::OutcomeUnknown(format!("it did not run: {why}"))
             }
-            Self::NotRun(why) | Self::MayHaveRun(why) => format!("{pod}: {why}"),
-        })
+            Self::MayHaveRun { why, .. } => ChangeFailure::OutcomeUnknown(why.to_string()),
+        }
     }
 }
 
@@ -95,10 +101,8 @@ pub(super) async fn run_script_for_text(
     pod: &PodRef,
     script: &str,
     limit: Duration,
-) -> Result<String, Why> {
-    let stdout = run_script(api, pod, script.as_bytes(), limit)
-        .await
-        .map_err(|error| error.into_why(&pod.name))?;
+) -> Result<String, PodScriptError> {
+    let stdout = run_script(api, pod, script.as_bytes(), limit).await?;
     Ok(String::from_utf8_lossy(&stdout).into_owned())
 }
 
@@ -131,14 +135,22 @@ pub(super) async fn run_script(
             let lines: Vec<&str> = stderr_text
                 .lines()
                 .map(str::trim)
-                .filter(|line| !matches!(*line, "" | "."))
+                .filter(|line| !matches!(*line, "" | ".") && find_reported_cause(line).is_none())
                 .collect();
             Err(PodScriptError::Failed {
+                pod: pod.name.clone(),
                 code,
                 stderr_tail: lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..].join("; "),
+                reported_cause: find_reported_cause(&stderr_text).map(str::to_owned),
             })
         }
-        ExecOutcome::NotRun(why) => Err(PodScriptError::NotRun(why)),
-        ExecOutcome::MayHaveRun(why) => Err(PodScriptError::MayHaveRun(why)),
+        ExecOutcome::NotRun(why) => Err(PodScriptError::NotRun {
+            pod: pod.name.clone(),
+            why,
+        }),
+        ExecOutcome::MayHaveRun(why) => Err(PodScriptError::MayHaveRun {
+            pod: pod.name.clone(),
+            why,
+        }),
     }
 }

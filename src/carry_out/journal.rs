@@ -45,6 +45,28 @@ pub struct JournalHandle<'a> {
     last_written_at: (Instant, jiff::Timestamp),
 }
 
+/// Why a stored journal cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum JournalParseError {
+    #[error(
+        "it has format {format}, and this version reads formats up to {FORMAT_VERSION}: upgrade kubectl mariadb"
+    )]
+    UnsupportedFormat { format: String },
+    #[error(
+        "`{key}` in the journal cannot be parsed ({source}); a newer version of this plugin may have written it"
+    )]
+    InvalidPart {
+        key: &'static str,
+        source: serde_json::Error,
+    },
+}
+
+impl From<JournalParseError> for ChangeFailure {
+    fn from(error: JournalParseError) -> Self {
+        Self::Rejected(error.to_string())
+    }
+}
+
 impl<'a> JournalHandle<'a> {
     /// Reads the journal of a cluster, which is empty if there is none. Fails if it cannot be read
     /// or parsed.
@@ -352,7 +374,7 @@ fn new_config_map(target: &Target, data: &Value) -> Value {
 /// The stored journal, whether it can be parsed or not.
 pub struct StoredJournal {
     config_map: Value,
-    pub journal: Result<Journal, String>,
+    pub journal: Result<Journal, JournalParseError>,
 }
 
 impl StoredJournal {
@@ -465,27 +487,24 @@ async fn load_journal(
             let resource_version = config_map["metadata"]["resourceVersion"]
                 .as_str()
                 .map(str::to_owned);
-            Ok((
-                resource_version,
-                parse_journal(&config_map).map_err(ChangeFailure::Rejected)?,
-            ))
+            Ok((resource_version, parse_journal(&config_map)?))
         }
         Err(ChangeFailure::NotFound) => Ok((None, Journal::default())),
         Err(cause) => Err(cause),
     }
 }
 
-/// Parses the journal in a ConfigMap. The error says, in one sentence, which part cannot be parsed.
-pub fn parse_journal(config_map: &Value) -> Result<Journal, String> {
+/// Parses the journal in a ConfigMap.
+pub fn parse_journal(config_map: &Value) -> Result<Journal, JournalParseError> {
     let data = &config_map["data"];
     if let Some(format) = data["format"].as_str().filter(|format| {
         !format
             .parse()
             .is_ok_and(|format: u32| format <= FORMAT_VERSION)
     }) {
-        return Err(format!(
-            "it has format {format}, and this version reads formats up to {FORMAT_VERSION}: upgrade kubectl mariadb"
-        ));
+        return Err(JournalParseError::UnsupportedFormat {
+            format: format.to_owned(),
+        });
     }
 
     let [current, stopped, history] = PART_KEYS;
@@ -501,24 +520,25 @@ pub fn parse_journal(config_map: &Value) -> Result<Journal, String> {
     })
 }
 
-fn parse_part<T: DeserializeOwned>(data: &Value, name: &str) -> Result<Option<T>, String> {
-    let Some(text) = data[name].as_str() else {
+fn parse_part<T: DeserializeOwned>(
+    data: &Value,
+    key: &'static str,
+) -> Result<Option<T>, JournalParseError> {
+    let Some(text) = data[key].as_str() else {
         return Ok(None);
     };
     serde_json::from_str(text)
         .map(Some)
-        .map_err(|problem| parse_error_message(name, &problem))
+        .map_err(|source| JournalParseError::InvalidPart { key, source })
 }
 
-fn parse_operation(stored: Value) -> Result<Operation, String> {
-    serde_json::from_value(stored_form::from_stored_form(stored))
-        .map_err(|problem| parse_error_message(PART_KEYS[0], &problem))
-}
-
-fn parse_error_message(name: &str, problem: &serde_json::Error) -> String {
-    format!(
-        "`{name}` in the journal cannot be parsed ({problem}); a newer version of this plugin may have written it"
-    )
+fn parse_operation(stored: Value) -> Result<Operation, JournalParseError> {
+    serde_json::from_value(stored_form::from_stored_form(stored)).map_err(|source| {
+        JournalParseError::InvalidPart {
+            key: PART_KEYS[0],
+            source,
+        }
+    })
 }
 
 fn journal_failure(cause: ChangeFailure, target: &Target) -> Failure {
@@ -528,9 +548,12 @@ fn journal_failure(cause: ChangeFailure, target: &Target) -> Failure {
             Failure::new(FailureKind::Forbidden, format!("configmaps \"{name}\", the journal of this cluster, is forbidden"))
                 .hint(format!("you need the permission to {permission}"))
         }
-        ChangeFailure::Rejected(message) | ChangeFailure::NotRun(message) | ChangeFailure::Busy(message) => Failure::new(
+        ChangeFailure::Rejected(_)
+        | ChangeFailure::SqlError { .. }
+        | ChangeFailure::NotRun(_)
+        | ChangeFailure::Busy(_) => Failure::new(
             FailureKind::Other,
-            format!("the journal {name} cannot be used: {message}"),
+            format!("the journal {name} cannot be used: {cause}"),
         )
         .hint(format!("to remove the lock and keep the record: `kubectl mariadb operation abort {} --give-up`", target.name)),
         ChangeFailure::NotFound | ChangeFailure::Conflict | ChangeFailure::AlreadyExists => {
@@ -558,8 +581,8 @@ pub async fn list_operation_journals(
             namespace: namespace.to_owned(),
             name: set.to_owned(),
         };
-        let journal = parse_journal(&config_map)
-            .map_err(|why| journal_failure(ChangeFailure::Rejected(why), &target))?;
+        let journal =
+            parse_journal(&config_map).map_err(|error| journal_failure(error.into(), &target))?;
         if journal.current.is_some() || journal.stop_record.is_some() || !journal.history.is_empty()
         {
             journals.push((target, journal));

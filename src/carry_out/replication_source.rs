@@ -12,7 +12,6 @@ use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWait};
 use crate::decide::operation::primary_move::logins::FailedReplicaLogin;
 use crate::decide::operation::primary_move::{inherited_semi_sync, source_host_name};
 use crate::decide::primary_services::single_pod_services;
-use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica::IoThreadState;
@@ -158,8 +157,7 @@ pub(super) async fn read_master_info(
     script: &str,
 ) -> Result<MasterInfo, ChangeFailure> {
     let result = run_script(api, pod, script.as_bytes(), MASTER_INFO_TIMEOUT).await;
-    let stdout =
-        result.map_err(|error| ChangeFailure::Rejected(error.into_why(&pod.name).to_string()))?;
+    let stdout = result.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
     let end_marker = format!("\n{DONE_LINE}\n");
     let file = stdout
@@ -247,8 +245,7 @@ impl ChangeSourceStatements {
     /// code.
     fn redact_password(&self, failure: ChangeFailure) -> ChangeFailure {
         match failure {
-            ChangeFailure::Rejected(message) if self.has_password => {
-                let code = message.split(' ').next().unwrap_or_default();
+            ChangeFailure::SqlError { code, .. } if self.has_password => {
                 ChangeFailure::Rejected(format!(
                     "the server of {} rejected the change (error {code})",
                     self.pod
@@ -445,7 +442,7 @@ pub(super) async fn find_failed_logins(
         let account = &account.map_err(|failure| FailedReplicaLogin {
             replica,
             host: snapshot.pod_name(source),
-            error: LoginError::Unknown(Why::from(failure).to_string()),
+            error: LoginError::Unknown(failure.to_string()),
         })?;
         let login = PlannedLogin {
             api,
@@ -592,9 +589,11 @@ fn host_name_of_source(
 /// Adds advice to the failure that no server knows the replication account.
 fn explain_unknown_account(pod: &str, source: &str, failure: ChangeFailure) -> ChangeFailure {
     match failure {
-        ChangeFailure::Rejected(message) => ChangeFailure::Rejected(format!(
-            "the replication account is not known ({message}): run `CHANGE MASTER TO` on {pod} yourself, with {source} as MASTER_HOST"
-        )),
+        ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. } => {
+            ChangeFailure::Rejected(format!(
+                "the replication account is not known ({failure}): run `CHANGE MASTER TO` on {pod} yourself, with {source} as MASTER_HOST"
+            ))
+        }
         other => other,
     }
 }

@@ -7,14 +7,14 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::{HELPER_CONTAINER, Helper, ReseedTask, confirm_seed_finished};
 use crate::decide::operation::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
 use crate::decide::route::MemberTraffic;
-use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::executor::{StepExecutor, scheduled_pod};
-use super::in_pod::{self, run_script};
-use super::relay::{RelayEndpoint, RelayError, relay_between_pods};
+use super::helper::HelperPodError;
+use super::in_pod::{self, PodScriptError, run_script};
+use super::relay::{MissingPodIp, RelayEndpoint, RelayError, relay_between_pods};
 use super::replication_source::{
     MASTER_INFO_SCRIPT, MASTER_INFO_TIMEOUT, MasterInfo, master_info_file_name, read_master_info,
 };
@@ -26,6 +26,19 @@ pub(super) const PHYSICAL_COPY_SCRIPT: &str = concat!(
     include_str!("../decide/helper/folders.sh"),
     include_str!("copy.sh")
 );
+
+/// Why the helper pod of a copy returned no log.
+#[derive(Debug, thiserror::Error)]
+enum SeedError {
+    #[error(transparent)]
+    HelperPod(#[from] HelperPodError),
+    #[error(transparent)]
+    MissingIp(#[from] MissingPodIp),
+    #[error(transparent)]
+    MasterInfoNotWritten(#[from] PodScriptError),
+    #[error(transparent)]
+    Relay(#[from] RelayError),
+}
 
 impl StepExecutor<'_> {
     /// Creates the PVCs of `ordinal`, each as large as that of `like`. Those of an earlier attempt
@@ -247,7 +260,7 @@ fn donor_ip(snapshot: &Snapshot, donor: Ordinal) -> Result<&str, ChangeFailure> 
 }
 
 /// Checks the log of a helper that receives, installs or deletes a copy.
-fn check_copy_log(log: Result<String, Why>, pod: &str) -> Result<(), ChangeFailure> {
+fn check_copy_log(log: Result<String, SeedError>, pod: &str) -> Result<(), ChangeFailure> {
     let failed = |why: String| ChangeFailure::Rejected(format!("the copy for {pod} failed: {why}"));
     confirm_seed_finished(&log.map_err(|why| failed(why.to_string()))?)
         .map_err(|error| failed(error.to_string()))
@@ -298,15 +311,15 @@ impl SeedDonor<'_> {
         receiver_pod: Pod,
         namespace: &str,
         master_info: Option<&MasterInfo>,
-    ) -> Result<(), Why> {
+    ) -> Result<(), SeedError> {
         let to = PodRef {
             namespace: namespace.to_owned(),
             name: receiver_pod.name.clone(),
             container: HELPER_CONTAINER.to_owned(),
         };
-        let ip = receiver_pod
-            .ip
-            .ok_or_else(|| Why::Failed(format!("{} has no IP address", receiver_pod.name)))?;
+        let ip = receiver_pod.ip.ok_or(MissingPodIp {
+            pod: receiver_pod.name,
+        })?;
         if let Some(master_info) = master_info {
             write_master_info(self.api, &to, self.datadir, master_info).await?;
         }
@@ -327,7 +340,7 @@ impl SeedDonor<'_> {
         };
         match relay_between_pods(self.api, self.member_traffic, &sender, &receiver).await {
             Ok(_) | Err(RelayError::Disconnected(_)) => Ok(()),
-            Err(RelayError::Failed(why)) => Err(why),
+            Err(error) => Err(error.into()),
         }
     }
 }
@@ -338,7 +351,7 @@ async fn write_master_info(
     to: &PodRef,
     datadir: &str,
     master_info: &MasterInfo,
-) -> Result<(), Why> {
+) -> Result<(), PodScriptError> {
     let size = master_info.as_bytes().len().to_string();
     let settings = [("datadir", datadir), ("size", &size)];
     let mut script =
@@ -349,5 +362,4 @@ async fn write_master_info(
     run_script(api, to, &script, MASTER_INFO_TIMEOUT)
         .await
         .map(drop)
-        .map_err(|error| error.into_why(&to.name))
 }

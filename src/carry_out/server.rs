@@ -20,6 +20,8 @@ pub(super) const READ_ONLY_DELAY: Duration = Duration::from_secs(3);
 /// The time limit for a connection and a few statements.
 const STATEMENTS_TIMEOUT: Duration = Duration::from_secs(20);
 
+const ER_WRONG_ARGUMENTS: u32 = 1210;
+
 const UPGRADE_SCRIPT: &str = include_str!("convert.sh");
 
 /// Runs `mariadb-upgrade` in the database container of `pod`. It can be repeated without harm.
@@ -48,7 +50,10 @@ pub(super) async fn set_galera_weight(
     let by_options = format!("SET GLOBAL wsrep_provider_options = 'pc.weight={weight}'");
     match execute_idempotent(api, pod, &[by_options]).await {
         // With the plugin wsrep-provider, each option is a variable of its own (seen on 11.8).
-        Err(ChangeFailure::Rejected(error)) if error.starts_with("1210 ") => {
+        Err(ChangeFailure::SqlError {
+            code: ER_WRONG_ARGUMENTS,
+            ..
+        }) => {
             execute_idempotent(
                 api,
                 pod,

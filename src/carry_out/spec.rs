@@ -7,17 +7,25 @@ use crate::decide::operation::plan::memo::OriginalSpecForm;
 use crate::model::operator::{OperatorControls, OperatorSpec};
 use crate::model::ordinal_range::OrdinalRange;
 
-/// The result of editing a spec. The error says in one sentence why the edit is impossible.
-pub type SpecEditResult = Result<(), String>;
+/// Why a spec cannot be edited.
+#[derive(Debug, thiserror::Error)]
+pub enum SpecEditError {
+    #[error("spec/{path} cannot be set: one of the fields around it is no object")]
+    ParentIsNoObject { path: String },
+    #[error("the pod template has no container {name}")]
+    MissingContainer { name: String },
+}
+
+pub type SpecEditResult = Result<(), SpecEditError>;
 
 /// Sets a field, and creates the objects around it if they are missing.
 pub fn set_field(spec: &mut Value, path: &str, value: Value) -> SpecEditResult {
     let mut field = spec;
     for name in path.split('/') {
         if !field.is_object() && !field.is_null() {
-            return Err(format!(
-                "spec/{path} cannot be set: one of the fields around it is no object"
-            ));
+            return Err(SpecEditError::ParentIsNoObject {
+                path: path.to_owned(),
+            });
         }
         field = &mut field[name];
     }
@@ -130,7 +138,9 @@ pub fn set_stateful_set_rollout(
             }
         }
         if !has_server_container {
-            return Err(format!("the pod template has no container {server}"));
+            return Err(SpecEditError::MissingContainer {
+                name: server.to_owned(),
+            });
         }
     }
 

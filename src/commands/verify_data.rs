@@ -9,7 +9,6 @@ use crate::cli::{CommandLine, VerifyDataArgs};
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::database_name::is_database_name;
-use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
@@ -79,7 +78,7 @@ async fn compare_servers(
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
         ComparisonReader::open(api, &pod, is_galera)
             .await
-            .map_err(|denied| (pod.name, Why::from(denied).to_string()))
+            .map_err(|denied| (pod.name, denied.to_string()))
     };
     let mut reference = open_reader(primary).await.map_err(|(pod, why)| {
         Failure::new(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::api::sql::connection::{LOCK_WAIT_TIMEOUT_PREFIX, SqlConnection};
+use crate::api::sql::connection::{ER_LOCK_WAIT_TIMEOUT, SqlConnection};
 use crate::api::sql::xml::SqlValue;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
@@ -20,8 +20,8 @@ const LONG_TRANSACTIONS_QUERY: &str = "SET STATEMENT time_zone = SYSTEM FOR SELE
 const RUNNING_DUMPS_QUERY: &str = "SELECT CONCAT('mariadb-dump in connection ', ID, ' (', USER, ')') FROM information_schema.PROCESSLIST WHERE INFO \
     LIKE 'SELECT /*!40001 SQL_NO_CACHE */%'";
 const ENABLED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
-/// How the error starts that `BACKUP STAGE` reports after a lock wait timeout.
-const BACKUP_STAGE_FAILED_PREFIX: &str = "4148 ";
+/// The error code that `BACKUP STAGE` reports after a lock wait timeout.
+const ER_BACKUP_STAGE_FAILED: u32 = 4148;
 /// How many of the tables that are in use are tested for a lock.
 const MAX_LOCK_TESTS: usize = 20;
 /// Lists long-running statements that change something; `SET GLOBAL read_only` waits only for
@@ -164,13 +164,11 @@ async fn probe_lock(
 ) -> Result<LockProbe, ChangeFailure> {
     match connection.execute(statement).await {
         Ok(_) => Ok(LockProbe::Free),
-        Err(ChangeFailure::Rejected(error))
-            if error.starts_with(LOCK_WAIT_TIMEOUT_PREFIX)
-                || error.starts_with(BACKUP_STAGE_FAILED_PREFIX) =>
-        {
-            Ok(LockProbe::Blocked)
-        }
-        Err(ChangeFailure::Rejected(error)) => Ok(LockProbe::Rejected(error)),
+        Err(ChangeFailure::SqlError {
+            code: ER_LOCK_WAIT_TIMEOUT | ER_BACKUP_STAGE_FAILED,
+            ..
+        }) => Ok(LockProbe::Blocked),
+        Err(error @ ChangeFailure::SqlError { .. }) => Ok(LockProbe::Rejected(error.to_string())),
         Err(failure) => Err(failure),
     }
 }

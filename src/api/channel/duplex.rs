@@ -9,7 +9,8 @@ use futures::{SinkExt as _, StreamExt as _};
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
 use super::{
-    CLOSE_STREAM_MARKER, ExecChannel, ExecMessage, STDIN_STREAM, decode_message, stdin_messages,
+    CLOSE_STREAM_MARKER, ConnectionEnd, ExecChannel, ExecMessage, STDIN_STREAM, decode_message,
+    stdin_messages,
 };
 
 /// How often an idle connection is pinged. Load balancers close idle connections, many after a
@@ -46,9 +47,8 @@ impl DuplexChannel {
         }
     }
 
-    /// Waits for the next message. The error says how the connection ended. Cancelling the call
-    /// loses nothing.
-    pub(in crate::api) async fn next_message(&mut self) -> Result<ExecMessage, String> {
+    /// Waits for the next message. Cancelling the call loses nothing.
+    pub(in crate::api) async fn next_message(&mut self) -> Result<ExecMessage, ConnectionEnd> {
         loop {
             let message =
                 tokio::time::timeout(PING_INTERVAL, poll_fn(|context| self.poll_socket(context)))
@@ -63,7 +63,9 @@ impl DuplexChannel {
     }
 
     /// Waits until everything is sent (`None`), or output arrives.
-    pub(in crate::api) async fn flush_or_receive(&mut self) -> Result<Option<ExecMessage>, String> {
+    pub(in crate::api) async fn flush_or_receive(
+        &mut self,
+    ) -> Result<Option<ExecMessage>, ConnectionEnd> {
         loop {
             let message = poll_fn(|context| match self.poll_socket(context) {
                 Poll::Ready(message) => Poll::Ready(Some(message)),

@@ -3,6 +3,7 @@
 //! Statements go to stdin, never to argv (safety G5). Each one is followed by a status query: its
 //! result marks the end of the statement's results, and contains the status of the session.
 
+mod error;
 mod pipeline;
 
 use std::fmt;
@@ -17,6 +18,7 @@ use crate::model::fact::{SqlObstacle, Why};
 use crate::model::sql::Quoting;
 use crate::model::sql::split::{CLIENT_DELIMITER, escape_delimiter_word_in_bytes};
 
+pub use self::error::SqlSessionError;
 use self::pipeline::Pipeline;
 use super::why_client_failed;
 use super::xml::{SqlValue, XmlItem, XmlReader};
@@ -138,7 +140,7 @@ impl ClientSession {
         login: &SqlLogin,
         read_only: bool,
         limit: Duration,
-    ) -> Result<(Self, SessionStatus), Why> {
+    ) -> Result<(Self, SessionStatus), SqlSessionError> {
         Self::start(api, pod, login, read_only, OnError::Continue, limit).await
     }
 
@@ -149,12 +151,12 @@ impl ClientSession {
         read_only: bool,
         on_error: OnError,
         limit: Duration,
-    ) -> Result<(Self, SessionStatus), Why> {
+    ) -> Result<(Self, SessionStatus), SqlSessionError> {
         api.refresh_credential().await;
         let opening = async {
             let channel = ExecChannel::open(api, pod, &script::SCRIPT_LOADER_ARGV)
                 .await
-                .map_err(|error| error.why)?;
+                .map_err(|error| SqlSessionError::NotStarted(error.why))?;
             let mut session = Self {
                 duplex: DuplexChannel::new(channel),
                 reader: XmlReader::default(),
@@ -182,7 +184,7 @@ impl ClientSession {
                     StatementOutput::Done(StatementOutcome {
                         error: Some(error), ..
                     }) => {
-                        return Err(Why::Failed(format!("the server reports {error}")));
+                        return Err(SqlSessionError::Rejected(error));
                     }
                     StatementOutput::Done(outcome) => return Ok((session, outcome.session_status)),
                     _ => {}
@@ -192,7 +194,7 @@ impl ClientSession {
 
         timeout(limit, opening)
             .await
-            .map_err(|_| Why::TimedOut(limit))?
+            .map_err(|_| SqlSessionError::TimedOut(limit))?
     }
 
     /// Sends a statement. [`Self::next_output`] returns its results up to
@@ -210,7 +212,7 @@ impl ClientSession {
     ///
     /// # Errors
     /// The session has ended. It is unknown whether the statement was completed.
-    pub async fn next_output(&mut self) -> Result<StatementOutput, Why> {
+    pub async fn next_output(&mut self) -> Result<StatementOutput, SqlSessionError> {
         loop {
             let output = match &mut self.pipeline {
                 Some(pipeline) => pipeline.next_output(&mut self.reader, &self.stderr),
@@ -224,12 +226,12 @@ impl ClientSession {
                 Ok(ExecMessage::Stdout(bytes)) => self.reader.push(&bytes),
                 Ok(ExecMessage::Stderr(bytes)) => self.handle_stderr(&bytes)?,
                 Ok(ExecMessage::Ended(ExecFinalStatus::Exited(code))) => {
-                    return Err(self.why_client_exited(code));
+                    return Err(SqlSessionError::ClientEnded(self.why_client_exited(code)));
                 }
                 Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
-                    return Err(why_from_exec_message(message));
+                    return Err(SqlSessionError::ClientEnded(why_from_exec_message(message)));
                 }
-                Err(reason) => return Err(Why::Failed(reason)),
+                Err(end) => return Err(end.into()),
             }
         }
     }
@@ -257,7 +259,7 @@ impl ClientSession {
         self.duplex.queue_stdin(&input);
     }
 
-    fn parse_buffered_output(&mut self) -> Result<Option<StatementOutput>, Why> {
+    fn parse_buffered_output(&mut self) -> Result<Option<StatementOutput>, SqlSessionError> {
         loop {
             let Some(item) = self.reader.next_item() else {
                 return Ok(None);
@@ -307,19 +309,19 @@ impl ClientSession {
         }
     }
 
-    fn finish_statement(&mut self) -> Result<StatementOutput, Why> {
+    fn finish_statement(&mut self) -> Result<StatementOutput, SqlSessionError> {
         self.state = ResultSource::Statement;
         self.is_statement_running = false;
         self.stderr.clear();
         self.outcome
             .take()
             .map(StatementOutput::Done)
-            .ok_or_else(|| why_invalid_status_row(&[]))
+            .ok_or_else(|| SqlSessionError::InvalidStatus(Vec::new()))
     }
 
     /// Collects the client's stderr, and fails if it reports a lost connection. Other errors are
     /// ignored here, because `SHOW WARNINGS` returns them, too.
-    fn handle_stderr(&mut self, bytes: &[u8]) -> Result<(), Why> {
+    fn handle_stderr(&mut self, bytes: &[u8]) -> Result<(), SqlSessionError> {
         self.stderr.extend_from_slice(bytes);
         let excess = self.stderr.len().saturating_sub(MAX_STDERR_BYTES);
         self.stderr.drain(..excess);
@@ -334,9 +336,9 @@ impl ClientSession {
                 .any(|code| line.starts_with(&format!("ERROR {code} ")))
         });
         match line {
-            Some(line) => Err(Why::Failed(format!(
-                "the connection to the server ended: {line}"
-            ))),
+            Some(line) => Err(SqlSessionError::ServerDisconnected {
+                client_error: line.to_owned(),
+            }),
             None => Ok(()),
         }
     }
@@ -378,7 +380,7 @@ pub async fn kill_query(
     login: &SqlLogin,
     id: u64,
     limit: Duration,
-) -> Result<(), Why> {
+) -> Result<(), SqlSessionError> {
     kill_and_wait(api, pod, login, "QUERY", id, limit).await
 }
 
@@ -390,7 +392,7 @@ pub async fn kill_connection(
     login: &SqlLogin,
     id: u64,
     limit: Duration,
-) -> Result<(), Why> {
+) -> Result<(), SqlSessionError> {
     kill_and_wait(api, pod, login, "CONNECTION", id, limit).await
 }
 
@@ -401,7 +403,7 @@ async fn kill_and_wait(
     kill_scope: &str,
     id: u64,
     limit: Duration,
-) -> Result<(), Why> {
+) -> Result<(), SqlSessionError> {
     let deadline = Instant::now() + limit;
     let login = SqlLogin {
         database: None,
@@ -422,7 +424,9 @@ async fn kill_and_wait(
             loop {
                 match session.next_output().await? {
                     StatementOutput::Row(_) => is_running = true,
-                    StatementOutput::Done(outcome) => return Ok::<StatementOutcome, Why>(outcome),
+                    StatementOutput::Done(outcome) => {
+                        return Ok::<StatementOutcome, SqlSessionError>(outcome);
+                    }
                     _ => {}
                 }
             }
@@ -430,15 +434,15 @@ async fn kill_and_wait(
         let remaining = deadline.saturating_duration_since(Instant::now());
         let outcome = timeout(remaining, response)
             .await
-            .map_err(|_| Why::TimedOut(limit))??;
+            .map_err(|_| SqlSessionError::TimedOut(limit))??;
 
         match outcome.error {
             // 1094: there is no such connection, so its statement has ended, too.
             Some(error) if error.code == 1094 => return Ok(()),
-            Some(error) => return Err(Why::Failed(format!("the server reports {error}"))),
+            Some(error) => return Err(SqlSessionError::Rejected(error)),
             None if statement == kill_statement => statement = &running_query,
             None if !is_running => return Ok(()),
-            None if Instant::now() >= deadline => return Err(Why::TimedOut(limit)),
+            None if Instant::now() >= deadline => return Err(SqlSessionError::TimedOut(limit)),
             None => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }
@@ -472,16 +476,16 @@ fn client_script(login: &SqlLogin, on_error: OnError) -> String {
 /// # Errors
 /// The result is incomplete. Then it is unknown whether the statement failed, on which connection
 /// it ran, and whether the server is writable.
-fn parse_status_row(row: &[SqlValue]) -> Result<StatementOutcome, Why> {
+fn parse_status_row(row: &[SqlValue]) -> Result<StatementOutcome, SqlSessionError> {
     let text = |at: usize| {
         row.get(at)
             .and_then(Option::as_deref)
-            .ok_or_else(|| why_invalid_status_row(row))
+            .ok_or_else(|| SqlSessionError::InvalidStatus(row.to_vec()))
     };
     let number = |at: usize| {
         text(at)?
             .parse::<u64>()
-            .map_err(|_| why_invalid_status_row(row))
+            .map_err(|_| SqlSessionError::InvalidStatus(row.to_vec()))
     };
     let has_warnings = number(1)? > 0;
     let has_error = number(2)? > 0;
@@ -503,13 +507,6 @@ fn parse_status_row(row: &[SqlValue]) -> Result<StatementOutcome, Why> {
             is_server_read_only: !matches!(text(7)?, "0" | "OFF"),
         },
     })
-}
-
-/// The error for an incomplete result of the status query.
-fn why_invalid_status_row(row: &[SqlValue]) -> Why {
-    Why::Failed(format!(
-        "the status of the last statement cannot be parsed ({row:?}); whether it took effect is not known"
-    ))
 }
 
 fn parse_diagnostic(row: Vec<SqlValue>) -> SqlDiagnostic {

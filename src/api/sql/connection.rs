@@ -15,9 +15,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// on that.
 pub const RESET_SQL_MODE: &str = "SET SESSION sql_mode = ''";
 
-/// How the message of [`ChangeFailure::Rejected`] starts if another client held a lock for too long
-/// (`ER_LOCK_WAIT_TIMEOUT`).
-pub const LOCK_WAIT_TIMEOUT_PREFIX: &str = "1205 ";
+/// The error code for a lock that another client held for too long.
+pub const ER_LOCK_WAIT_TIMEOUT: u32 = 1205;
 
 /// An SQL connection to the server of a pod, as root or as the account that the container provides.
 pub struct SqlConnection {
@@ -44,7 +43,7 @@ impl SqlConnection {
         };
         let opened = ClientSession::open(api, pod, &login, read_only, CONNECT_TIMEOUT).await;
         let (session, status) =
-            opened.map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?;
+            opened.map_err(|error| ChangeFailure::OutcomeUnknown(error.to_string()))?;
 
         Ok(Self {
             session,
@@ -55,7 +54,7 @@ impl SqlConnection {
     /// Runs a statement, and returns its rows.
     ///
     /// # Errors
-    /// [`ChangeFailure::Rejected`] if the server reports an error;
+    /// [`ChangeFailure::SqlError`] if the server reports an error;
     /// [`ChangeFailure::OutcomeUnknown`] if it is unknown whether the statement ran.
     pub async fn execute(&mut self, statement: &str) -> Result<Vec<Vec<SqlValue>>, ChangeFailure> {
         self.query_table(statement).await.map(|(_, rows)| rows)
@@ -87,17 +86,17 @@ impl SqlConnection {
                 .session
                 .next_output()
                 .await
-                .map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?
+                .map_err(|error| ChangeFailure::OutcomeUnknown(error.to_string()))?
             {
                 StatementOutput::Row(row) => rows.push(row),
                 StatementOutput::Done(outcome) => {
                     self.quoting = outcome.session_status.quoting;
-                    let rejection = |error: SqlDiagnostic| {
-                        ChangeFailure::Rejected(format!("{} {}", error.code, error.message))
+                    return match outcome.error {
+                        Some(SqlDiagnostic { code, message, .. }) => {
+                            Err(ChangeFailure::SqlError { code, message })
+                        }
+                        None => Ok((names, rows)),
                     };
-                    return outcome
-                        .error
-                        .map_or(Ok((names, rows)), |error| Err(rejection(error)));
                 }
                 StatementOutput::Columns(columns) => names = columns,
                 StatementOutput::EndOfSet => {}

@@ -11,18 +11,15 @@ use tokio::sync::mpsc;
 use crate::api::channel::duplex::DuplexChannel;
 use crate::api::channel::{ExecFinalStatus, ExecMessage};
 use crate::api::{Api, PodRef};
-use crate::model::fact::Why;
 
 use super::{
-    REPORT_FAILURE_TRAP, ScriptStderr, flush_or_receive, start_script, to_hex, with_idle_timeout,
+    REPORT_FAILURE_TRAP, ScriptStderr, TransferError, flush_or_receive, start_script, to_hex,
+    with_idle_timeout,
 };
 
 /// The size from which a chunk is sent. It is large because the receiving script starts one process
 /// for each chunk.
 const CHUNK_SIZE: usize = 2 << 20;
-
-const READER_GONE_MESSAGE: &str = "the receiver ended before all data was sent";
-const INCOMPLETE_MESSAGE: &str = "the data is incomplete";
 
 enum ChunkFrame {
     Chunk(Vec<u8>),
@@ -76,17 +73,11 @@ impl io::Read for BlockingReader {
             match self.chunks.0.blocking_recv() {
                 Some(ChunkFrame::Chunk(bytes)) => self.current = io::Cursor::new(bytes),
                 Some(ChunkFrame::End { .. }) => self.has_ended = true,
-                None => return Err(io::Error::other(INCOMPLETE_MESSAGE)),
+                None => return Err(io::Error::other(TransferError::IncompleteInput)),
             }
         }
         self.current.read(buffer)
     }
-}
-
-/// Whether a script was stopped only because its output was not read any more.
-#[must_use]
-pub fn is_reader_gone(why: &Why) -> bool {
-    matches!(why, Why::Failed(text) if text.ends_with(READER_GONE_MESSAGE))
 }
 
 impl ChunkWriter {
@@ -126,7 +117,7 @@ impl ChunkWriter {
         self.frames
             .send(frame)
             .await
-            .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, READER_GONE_MESSAGE))
+            .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, TransferError::ReceiverEnded))
     }
 }
 
@@ -141,8 +132,7 @@ pub async fn read_from_script(
     script: &str,
     mut writer: ChunkWriter,
     done_line: &str,
-) -> Result<String, Why> {
-    let to_why = |problem: io::Error| Why::Failed(problem.to_string());
+) -> Result<String, TransferError> {
     let mut exec = start_script(api, pod, script).await?;
     let mut stderr = ScriptStderr::default();
     let mut is_confirmed = false;
@@ -150,11 +140,14 @@ pub async fn read_from_script(
     while !(is_confirmed && has_complete_line(&stderr.0, done_line)) {
         // A script may search for a long time before it sends anything.
         let next = match writer.size {
-            0 => exec.next_message().await.map_err(Why::Failed)?,
+            0 => exec.next_message().await?,
             _ => with_idle_timeout(exec.next_message()).await?,
         };
         match next {
-            ExecMessage::Stdout(bytes) => writer.write(&bytes).await.map_err(to_why)?,
+            ExecMessage::Stdout(bytes) => writer
+                .write(&bytes)
+                .await
+                .map_err(|_| TransferError::ReceiverEnded)?,
             ExecMessage::Stderr(bytes) => stderr.push(&bytes),
             ExecMessage::Ended(ExecFinalStatus::Exited(0)) if is_confirmed => break,
             ExecMessage::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
@@ -167,16 +160,17 @@ pub async fn read_from_script(
             && size.parse().is_ok_and(|size: u64| size <= writer.size)
         {
             if sha256 != writer.sha256() {
-                return Err(Why::Failed(
-                    "the data changed on the way from the container: run the command again".into(),
-                ));
+                return Err(TransferError::Corrupted);
             }
             exec.queue_stdin(b"received\n");
             is_confirmed = true;
         }
     }
 
-    writer.finish().await.map_err(to_why)?;
+    writer
+        .finish()
+        .await
+        .map_err(|_| TransferError::ReceiverEnded)?;
     Ok(stderr.0)
 }
 
@@ -191,7 +185,7 @@ pub async fn write_to_script(
     script: &str,
     mut chunks: ChunkReader,
     done_line: &str,
-) -> Result<String, Why> {
+) -> Result<String, TransferError> {
     let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}")).await?;
     let mut stdout = String::new();
     let mut stderr = ScriptStderr::default();
@@ -203,7 +197,7 @@ pub async fn write_to_script(
             None => tokio::select! {
                 next = with_idle_timeout(exec.next_message()) => next?,
                 frame = chunks.0.recv(), if !is_complete => {
-                    let frame = frame.ok_or_else(|| Why::Failed(INCOMPLETE_MESSAGE.into()))?;
+                    let frame = frame.ok_or(TransferError::IncompleteInput)?;
                     is_complete = matches!(frame, ChunkFrame::End { .. });
                     send_frame(&mut exec, &frame);
                     continue;
@@ -246,7 +240,7 @@ async fn explain_exit(
     exec: &mut DuplexChannel,
     mut stderr: ScriptStderr,
     end: ExecFinalStatus,
-) -> Why {
+) -> TransferError {
     let drain = async {
         while let Ok(exec_message) = exec.next_message().await {
             if let ExecMessage::Stderr(bytes) = exec_message {

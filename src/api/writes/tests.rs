@@ -10,7 +10,7 @@ fn a_patch_can_be_applied_whether_or_not_optional_objects_are_there() {
     };
     let set_partition = |spec: &mut Value| {
         spec["updateStrategy"]["rollingUpdate"]["partition"] = json!(3);
-        Ok(())
+        Ok::<_, std::convert::Infallible>(())
     };
     for strategy in [
         Value::Null,

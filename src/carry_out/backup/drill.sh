@@ -64,15 +64,21 @@ start_empty() {
   echo "$done"
 }
 
+# Fails for a backup that may be a good one, but that the user has to convert first.
+fail_unconverted() {
+  echo "kubectl-mariadb: cause needs-conversion" >&2
+  fail "$@"
+}
+
 # Unpacks a backup, and enters the directory with its files: an archive may have folders above that.
 enter_backup() {
   begin
   mkdir "$home/unpacked" && cd "$home/unpacked" || fail "the volume of the temporary server cannot be written"
   unpack_backup
   [ -z "$(find . -maxdepth 6 -name 'ibdata1.qp' -o -name 'backup-my.cnf.qp')" ] ||
-    fail "the files of the backup are compressed by qpress: run \`find FOLDER -name '*.qp' -execdir qpress -d {} . ';' -delete\`, and name FOLDER"
+    fail_unconverted "the files of the backup are compressed by qpress: run \`find FOLDER -name '*.qp' -execdir qpress -d {} . ';' -delete\`, and name FOLDER"
   [ -z "$(find . -maxdepth 6 -name 'ibdata1.delta')" ] ||
-    fail "the backup is incremental: run \`mariadb-backup --prepare --target-dir=FULL\`, then the same with --incremental-dir=THIS, and name FULL"
+    fail_unconverted "the backup is incremental: run \`mariadb-backup --prepare --target-dir=FULL\`, then the same with --incremental-dir=THIS, and name FULL"
   [ ! -e ibdata1 ] && ! grep -q XBSTCK01 "$home/magic" || return 0
   found=$(find . -maxdepth 6 -name ibdata1)
   [ -f "$found" ] && cd "${found%/*}" || fail "the backup does not contain exactly one data directory"

@@ -15,7 +15,6 @@ use crate::decide::backup::trial_load::DumpedView;
 use crate::decide::sql::synced_members;
 use crate::model::backup::catalog::{Catalog, TableKind};
 use crate::model::dump::quote_name;
-use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
@@ -85,7 +84,7 @@ impl PreparedDump {
                 .add_accounts(&mut reader, &catalog, databases, options)
                 .await
             {
-                Err(ChangeFailure::Rejected(error)) => {
+                Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. })) => {
                     let note = format!("the accounts, which cannot be read (error {error})");
                     dump.plan.omissions.push(note);
                 }
@@ -296,8 +295,7 @@ pub(super) async fn compare_unreplicated_tables(
     }
     compare.await.unwrap_or_else(|denied: ChangeFailure| {
         vec![format!(
-            "any rows that MyISAM or Aria tables have only on other members, which could not be compared: {}",
-            Why::from(denied)
+            "any rows that MyISAM or Aria tables have only on other members, which could not be compared: {denied}"
         )]
     })
 }

@@ -3,19 +3,29 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::api::transfer::receive_file;
+use crate::api::transfer::{FileTransferError, TransferError, receive_file};
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::model::changes::{ExtractedTransactions, LoggedTransaction};
-use crate::model::fact::Why;
 use crate::model::gtid::ErrantRange;
 
 use super::SEND_SCRIPT;
 use super::storage::local::PartialFile;
 
 const ERRANT_SCRIPT: &str = include_str!("errant.sh");
+
+/// Why the errant transactions of a server were not saved.
+#[derive(Debug, thiserror::Error)]
+pub enum ErrantSaveError {
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
+    #[error("{} cannot be written: {source}", .file.display())]
+    Write { file: PathBuf, source: io::Error },
+    #[error("the binary log of {pod} does not contain {missing} any more")]
+    Purged { pod: String, missing: ErrantRange },
+}
 
 /// Writes the errant transactions from the binary log of `pod` to `file`, and returns a summary of
 /// the file.
@@ -27,9 +37,11 @@ pub async fn save_errant_transactions(
     pod: &PodRef,
     errant: &[ErrantRange],
     file: &Path,
-) -> Result<ExtractedTransactions, Why> {
-    let write_error =
-        |problem| Why::Failed(format!("{} cannot be written: {problem}", file.display()));
+) -> Result<ExtractedTransactions, ErrantSaveError> {
+    let write_error = |source| ErrantSaveError::Write {
+        file: file.to_owned(),
+        source,
+    };
     let start_gtids: Vec<String> = errant
         .iter()
         .map(|gtids| format!("{}-{}-{}", gtids.domain, gtids.server, gtids.from - 1))
@@ -46,17 +58,20 @@ pub async fn save_errant_transactions(
         part.file.write_all(bytes)
     })
     .await
-    .map_err(|cut| cut.into_why(write_error))?;
+    .map_err(|error| match error {
+        FileTransferError::Local(error) => write_error(error),
+        FileTransferError::Remote(error) => error.into(),
+    })?;
 
     let extracted = summarize_saved_file(&part.temporary_path).map_err(write_error)?;
     if let Some(missing) = errant
         .iter()
         .find(|gtids| !extracted.includes_end_of(gtids))
     {
-        return Err(Why::Failed(format!(
-            "the binary log of {} does not contain {missing} any more",
-            pod.name
-        )));
+        return Err(ErrantSaveError::Purged {
+            pod: pod.name.clone(),
+            missing: *missing,
+        });
     }
 
     part.commit().map_err(write_error)?;

@@ -13,7 +13,6 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::variables::array_items;
 use crate::decide::schedules::on_demand::MAX_OBJECT_NAME_LENGTH;
 use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
 use crate::model::job::{JobOutcome, is_owned_by};
 
 /// How long mariadb-operator may take to create a Job.
@@ -25,7 +24,7 @@ const REPORTED_LOG_LINES: i64 = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
-    #[error("{}", Why::from(.0.clone()))]
+    #[error(transparent)]
     Api(ChangeFailure),
     #[error("the Job {job} failed: {reason}")]
     Failed { job: String, reason: String },

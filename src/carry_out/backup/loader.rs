@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use memchr::memchr_iter;
 use tokio::sync::mpsc;
 
-use crate::api::feed::{ScriptError, run_script_with_input};
+use crate::api::feed::{FeedError, run_script_with_input};
+use crate::api::transfer::TransferError;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::model::dump::{DumpError, DumpLocation, OutgoingStatement};
-use crate::model::fact::Why;
 use crate::model::sql::split::CLIENT_DELIMITER;
 
 const LOADER_SCRIPT: &str = include_str!("loader.sh");
@@ -33,8 +33,8 @@ pub enum LoadError {
     #[error("the file cannot be read: {0}")]
     UnreadableFile(#[from] DumpError),
     /// The load was interrupted, and it is unknown how many statements were run.
-    #[error("{0}")]
-    Interrupted(Why),
+    #[error(transparent)]
+    Interrupted(TransferError),
 }
 
 /// Runs `statements` in one session, and stops at the first error. The iterator is read on another
@@ -56,10 +56,10 @@ pub async fn load_statements(
     let script = in_pod::build_sql_script(api, &[], &[LOADER_SCRIPT], "load_statements");
     match run_script_with_input(api, pod, &script, &mut batches, in_pod::DONE_LINE).await {
         Ok(()) => Ok(()),
-        Err(ScriptError::Input(error)) => Err(error.into()),
-        Err(ScriptError::Failed { stderr, why }) => {
+        Err(FeedError::Input(error)) => Err(error.into()),
+        Err(FeedError::Failed { stderr, cause }) => {
             let line_map = line_map.lock().unwrap_or_else(PoisonError::into_inner);
-            Err(parse_rejection(&stderr, &line_map).unwrap_or(LoadError::Interrupted(why)))
+            Err(parse_rejection(&stderr, &line_map).unwrap_or(LoadError::Interrupted(cause)))
         }
     }
 }

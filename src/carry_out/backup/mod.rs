@@ -4,6 +4,7 @@
 mod catalog;
 mod dump_script;
 pub mod errant;
+mod error;
 pub mod foreign;
 pub mod job;
 pub mod loader;
@@ -20,6 +21,7 @@ mod schemas;
 pub mod storage;
 mod task;
 pub mod temporary_server;
+mod temporary_server_error;
 mod temporary_server_input;
 
 use jiff::Timestamp;
@@ -27,6 +29,7 @@ use jiff::Timestamp;
 use crate::process::Clock;
 
 pub use dump_script::DumpOptions;
+use error::BackupCreationError;
 use task::TransferredBackup;
 pub use task::{BackupTask, read_enabled_events, read_server_contents};
 

@@ -282,10 +282,7 @@ impl OperatorBackupRunner<'_> {
         if result.is_ok()
             && let Err(denied) = self.record_success(&copy).await
         {
-            report_progress(&format!(
-                "`status` will not show this backup: {}",
-                Why::from(denied)
-            ));
+            report_progress(&format!("`status` will not show this backup: {denied}"));
         }
         // After a failed request the backup may still be running.
         if !matches!(result, Err(JobError::Api(_)))
@@ -293,8 +290,7 @@ impl OperatorBackupRunner<'_> {
         {
             let name = metadata_field(&copy, "name");
             report_progress(&format!(
-                "the temporary copy {name} was not deleted: {}",
-                Why::from(denied)
+                "the temporary copy {name} was not deleted: {denied}"
             ));
         }
         result

@@ -1,5 +1,7 @@
 //! The steps of a physical restore.
 
+mod error;
+
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use crate::api::writes::{
 };
 use crate::carry_out::events::enable_restored_events;
 use crate::carry_out::executor::{StepExecutor, scheduled_pod};
-use crate::carry_out::in_pod;
+use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
 use crate::decide::helper::{
     BACKUPS_MOUNT_PATH, HELPER_LABEL, Helper, HelperKind, TemporaryServerVolume, clone_claim_spec,
@@ -29,7 +31,6 @@ use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin, Compression,
 };
-use crate::model::fact::Why;
 use crate::model::grastate::Grastate;
 use crate::model::journal_summary::JOURNAL_LABEL;
 use crate::model::kubernetes::Pod;
@@ -37,9 +38,11 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::sql::quote_string;
 
+use super::storage::Storage;
 use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
 use super::temporary_server::TemporaryServer;
 use super::{FILES_SCRIPT, now_in_whole_seconds, read_enabled_events};
+use error::RestoreHelperError;
 
 const REPLACE_SCRIPT: &str = include_str!("replace.sh");
 /// The suffix of the name of the Job on the staging PVC. It is the same in every run, so that a
@@ -197,7 +200,7 @@ impl PhysicalRestoreStep<'_> {
         point: &RestorePoint,
         place: &BackupLocation,
         accounts_source: Option<Ordinal>,
-    ) -> Result<(), Why> {
+    ) -> Result<(), RestoreHelperError> {
         let api = self.executor.api;
         let backup = &point.backup;
         let mut server = TemporaryServer::new(api, pod)?;
@@ -206,14 +209,14 @@ impl PhysicalRestoreStep<'_> {
             path: Some(file), ..
         }) = place
             && PvcStorage::for_reading(api, server.pod.clone())
-                .verified_description(file)
+                .verify_backup(file, &mut |_| {})
                 .await?
                 .file
                 != backup.file
         {
-            return Err(Why::Failed(format!(
-                "{place} was replaced since the restore began"
-            )));
+            return Err(RestoreHelperError::BackupReplaced {
+                place: place.to_string(),
+            });
         }
         server.start(backup, place).await?;
 
@@ -252,8 +255,8 @@ impl PhysicalRestoreStep<'_> {
                 ],
                 "finish",
             ))
-            .await
-            .map(drop)
+            .await?;
+        Ok(())
     }
 
     /// Creates the archive PVCs and tests them, so that a volume that cannot be mounted beside the
@@ -296,14 +299,14 @@ impl PhysicalRestoreStep<'_> {
         ordinal: Ordinal,
         store: &PvcStorage<'_>,
         file: &str,
-    ) -> Result<(), Why> {
+    ) -> Result<(), RestoreHelperError> {
         let started_at = now_in_whole_seconds(self.executor.clock);
         let output = self
             .run_script(store, &self.build_script(&[("file", file)], "archive"))
             .await?;
 
-        let (size_bytes, sha256) = parse_size_and_checksum(&output)
-            .ok_or_else(|| Why::Failed("the checksum of the archive is unknown".to_owned()))?;
+        let (size_bytes, sha256) =
+            parse_size_and_checksum(&output).ok_or(RestoreHelperError::ArchiveChecksumUnknown)?;
         let dump = BackupFileInfo {
             compression: find_reported_value(&output, "compression")
                 .and_then(Compression::from_program),
@@ -315,7 +318,7 @@ impl PhysicalRestoreStep<'_> {
             name: self.snapshot.target.name.clone(),
             pod: self.snapshot.pod_name(ordinal),
             server_version: parse_server_version(&output)
-                .map_err(|error| Why::Failed(error.to_string()))?
+                .map_err(RestoreHelperError::ServerVersionUnknown)?
                 .to_string(),
         };
 
@@ -327,7 +330,8 @@ impl PhysicalRestoreStep<'_> {
                     ..BackupDescription::new(BackupCreationMethod::Offline, started_at, dump)
                 },
             )
-            .await
+            .await?;
+        Ok(())
     }
 
     async fn replace_datadirs(
@@ -365,7 +369,7 @@ impl PhysicalRestoreStep<'_> {
                 ),
             };
             relay_between_pods(api, self.volumes.member_traffic, &sender, &receiver).await?;
-            Ok(())
+            Ok::<_, RestoreHelperError>(())
         };
 
         self.with_helper_pod(&self.staging_helper(None)?, async |pod| {
@@ -386,7 +390,7 @@ impl PhysicalRestoreStep<'_> {
     }
 
     /// Fails if the cluster may no longer be stopped. Minutes may have passed since the last check.
-    async fn ensure_still_stopped(&self) -> Result<(), Why> {
+    async fn ensure_still_stopped(&self) -> Result<(), RestoreHelperError> {
         self.ensure_no_foreign_pod().await?;
         let stateful_set = &self.snapshot.objects.stateful_set;
         let current = read_object(
@@ -400,9 +404,7 @@ impl PhysicalRestoreStep<'_> {
         if current["metadata"]["generation"] == stateful_set.generation {
             Ok(())
         } else {
-            Err(Why::Failed(
-                "another client changed the StatefulSet".to_owned(),
-            ))
+            Err(RestoreHelperError::StatefulSetChanged)
         }
     }
 
@@ -453,7 +455,7 @@ impl PhysicalRestoreStep<'_> {
 
     async fn run_on_all_members(
         &self,
-        work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), Why>,
+        work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), RestoreHelperError>,
     ) -> Result<(), ChangeFailure> {
         self.run_on_members(self.volumes.data_claims.keys(), work)
             .await
@@ -463,7 +465,7 @@ impl PhysicalRestoreStep<'_> {
     async fn run_on_members(
         &self,
         ordinals: impl Iterator<Item = &Ordinal>,
-        work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), Why>,
+        work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), RestoreHelperError>,
     ) -> Result<(), ChangeFailure> {
         let tasks = ordinals.map(async |ordinal| {
             self.with_helper_pod(&self.archive_helper(*ordinal)?, async |pod| {
@@ -477,7 +479,7 @@ impl PhysicalRestoreStep<'_> {
     async fn with_helper_pod(
         &self,
         helper: &Helper,
-        work: impl AsyncFnOnce(Pod) -> Result<(), Why>,
+        work: impl AsyncFnOnce(Pod) -> Result<(), RestoreHelperError>,
     ) -> Result<(), ChangeFailure> {
         let pods = self
             .executor
@@ -491,13 +493,10 @@ impl PhysicalRestoreStep<'_> {
             return Ok(());
         };
 
-        Box::pin(pods.with_pod(helper, |pod| work(pod)))
-            .await
-            .flatten()
-            .map_err(|why| match why {
-                Why::Forbidden(permission) => ChangeFailure::Forbidden(permission),
-                why => ChangeFailure::Rejected(why.to_string()),
-            })
+        match Box::pin(pods.with_pod(helper, |pod| work(pod))).await {
+            Ok(worked) => Ok(worked?),
+            Err(error) => Err(RestoreHelperError::HelperPod(error).into()),
+        }
     }
 
     fn archive_helper(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
@@ -538,7 +537,11 @@ impl PhysicalRestoreStep<'_> {
         )
     }
 
-    async fn run_script(&self, store: &PvcStorage<'_>, script: &str) -> Result<String, Why> {
+    async fn run_script(
+        &self,
+        store: &PvcStorage<'_>,
+        script: &str,
+    ) -> Result<String, PodScriptError> {
         in_pod::run_script_for_text(
             self.executor.api,
             &store.pod,

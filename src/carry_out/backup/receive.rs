@@ -6,18 +6,17 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::api::transfer::{ReceivedFile, TransferError, find_reported_value, receive_file};
-use crate::carry_out::in_pod;
-use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::api::transfer::{FileTransferError, ReceivedFile, find_reported_value, receive_file};
+use crate::carry_out::in_pod::{self, PodScriptError};
+use crate::carry_out::relay::{MissingPodIp, RelayEndpoint, relay_between_pods};
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::{BackupCreationMethod, BackupDescription, Compression};
-use crate::model::fact::Why;
 
 use super::recompress::GzipToZstd;
 use super::storage::local::LocalStorage;
 use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
 use super::storage::{ChecksumHasher, FileWriter, Storage, StorageError};
-use super::{BackupTask, TransferredBackup, now_in_whole_seconds};
+use super::{BackupCreationError, BackupTask, TransferredBackup, now_in_whole_seconds};
 
 /// The pause between two checks of the size of a file that a helper pod receives.
 const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -32,11 +31,10 @@ impl BackupTask<'_> {
         &self,
         file: &Path,
         report_bytes: impl FnMut(u64),
-    ) -> Result<BackupDescription, Why> {
+    ) -> Result<BackupDescription, BackupCreationError> {
         let path = file.to_string_lossy();
-        Ok(self
-            .create_in_storage(&LocalStorage, &path, report_bytes)
-            .await?)
+        self.create_in_storage(&LocalStorage, &path, report_bytes)
+            .await
     }
 
     /// Creates the backup at `path` in `storage`, in the format that the file name implies. The
@@ -46,10 +44,9 @@ impl BackupTask<'_> {
         storage: &dyn Storage,
         path: &str,
         report_bytes: impl FnMut(u64),
-    ) -> Result<BackupDescription, StorageError> {
+    ) -> Result<BackupDescription, BackupCreationError> {
         let started_at = now_in_whole_seconds(self.clock);
-        let format =
-            FileFormat::from_file_name(path).map_err(|error| Why::Failed(error.to_string()))?;
+        let format = FileFormat::from_file_name(path)?;
 
         if let Some(pvc_storage) = storage.as_pvc()
             && (format != ZSTD_FORMAT || self.has_zstd().await?)
@@ -73,11 +70,9 @@ impl BackupTask<'_> {
         storage
             .write_description(path, &backup)
             .await
-            .map_err(|error| {
-                let name = storage.display_name(path);
-                Why::Failed(format!(
-                    "{name} is complete, but has no description: {error}"
-                ))
+            .map_err(|error| BackupCreationError::DescriptionNotWritten {
+                name: storage.display_name(path),
+                source: Box::new(error),
             })?;
 
         Ok(backup)
@@ -88,7 +83,7 @@ impl BackupTask<'_> {
         &self,
         writer: impl FileWriter,
         report_bytes: impl FnMut(u64),
-    ) -> Result<BackupDescription, StorageError> {
+    ) -> Result<BackupDescription, BackupCreationError> {
         let started_at = now_in_whole_seconds(self.clock);
         let sending = self.send_through_exec(Box::new(writer), FileFormat::Plain, report_bytes);
         Ok(self.build_description(started_at, sending.await?))
@@ -104,7 +99,7 @@ impl BackupTask<'_> {
         self.contents.data_bytes() * factor
     }
 
-    async fn has_zstd(&self) -> Result<bool, Why> {
+    async fn has_zstd(&self) -> Result<bool, PodScriptError> {
         let script = in_pod::build_plain_script(&[], &[FIND_ZSTD_SCRIPT], "find_zstd");
         let output =
             in_pod::run_script_for_text(self.api, &self.pod, &script, ZSTD_PROBE_TIMEOUT).await?;
@@ -118,7 +113,7 @@ impl BackupTask<'_> {
         mut writer: Box<dyn FileWriter + '_>,
         format: FileFormat,
         mut report_bytes: impl FnMut(u64),
-    ) -> Result<TransferredBackup, StorageError> {
+    ) -> Result<TransferredBackup, BackupCreationError> {
         let script = self.build_script(compressor_for(format)).await?;
         let mut size = 0;
         let mut converter = None;
@@ -141,11 +136,11 @@ impl BackupTask<'_> {
             size,
             sha256,
             stderr: script_output,
-        } = received.await.map_err(|cut| match cut {
-            TransferError::Local(error) => {
-                error.downcast().unwrap_or_else(StorageError::Destination)
-            }
-            TransferError::Remote(why) => why.into(),
+        } = received.await.map_err(|error| match error {
+            FileTransferError::Local(error) => BackupCreationError::Storage(
+                error.downcast().unwrap_or_else(StorageError::Destination),
+            ),
+            FileTransferError::Remote(error) => error.into(),
         })?;
 
         let mut sent = TransferredBackup::parse(&script_output, size, sha256)?;
@@ -172,8 +167,10 @@ impl BackupTask<'_> {
         path: &str,
         format: FileFormat,
         mut report_bytes: impl FnMut(u64),
-    ) -> Result<TransferredBackup, Why> {
-        let no_address = || Why::Failed(format!("{} has no IP address", self.pod.name));
+    ) -> Result<TransferredBackup, BackupCreationError> {
+        let no_address = || MissingPodIp {
+            pod: self.pod.name.clone(),
+        };
         let sender = RelayEndpoint {
             pod: &self.pod,
             ip: self.ip.as_deref().ok_or_else(no_address)?,
@@ -202,7 +199,7 @@ impl BackupTask<'_> {
             .filter(|(size, _)| {
                 find_reported_value(&sender_output, "sent") == Some(&size.to_string())
             })
-            .ok_or_else(|| Why::Failed("not everything has arrived on the volume".to_owned()))?;
+            .ok_or(BackupCreationError::Incomplete)?;
         TransferredBackup::parse(&sender_output, size, sha256)
     }
 }

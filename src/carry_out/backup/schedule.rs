@@ -15,14 +15,13 @@ use crate::decide::schedules::{
     object_reference,
 };
 use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
 use crate::model::names::Target;
 use crate::model::operator::{BackupKind, OperatorApiGroup};
 
 const GARBAGE_COLLECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {verb} {object}: {}", Why::from(denied.clone()))]
+#[error("cannot {verb} {object}: {denied}")]
 pub struct ScheduleChangeError {
     verb: &'static str,
     object: String,

@@ -24,7 +24,7 @@ use crate::process::Clock;
 
 use super::dump_script::{DUMP_SCRIPT, DumpOptions, PreparedDump, compare_unreplicated_tables};
 use super::schemas::ServerSchemas;
-use super::{SEND_SCRIPT, now_in_whole_seconds};
+use super::{BackupCreationError, SEND_SCRIPT, now_in_whole_seconds};
 
 /// How long a server may take to apply what the other servers have committed.
 const CATCH_UP_TIMEOUT_SECONDS: u32 = 60;
@@ -243,7 +243,7 @@ impl<'a> BackupTask<'a> {
     }
 
     /// Builds the script that sends the backup: to the other pod of a relay, or else to stdout.
-    pub(super) async fn build_script(&self, compressor: &str) -> Result<String, Why> {
+    pub(super) async fn build_script(&self, compressor: &str) -> Result<String, ChangeFailure> {
         let api = self.api;
         let pod = &self.pod;
         let options = &self.options;
@@ -295,9 +295,13 @@ fn format_note_lines(kind: &str, texts: &[String]) -> String {
 
 impl TransferredBackup {
     /// Parses the values that the sending script printed.
-    pub(super) fn parse(script_output: &str, size_bytes: u64, sha256: String) -> Result<Self, Why> {
+    pub(super) fn parse(
+        script_output: &str,
+        size_bytes: u64,
+        sha256: String,
+    ) -> Result<Self, BackupCreationError> {
         let compressor = find_reported_value(script_output, "compression")
-            .ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
+            .ok_or(BackupCreationError::CompressionUnknown)?;
         let ended_at = find_reported_value(script_output, "clock")
             .and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
 

@@ -5,9 +5,10 @@
 use std::cell::OnceCell;
 
 use crate::api::transfer::find_reported_value;
+use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::carry_out::in_pod;
-use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::carry_out::in_pod::{self, PodScriptError};
+use crate::carry_out::relay::{MissingPodIp, RelayEndpoint, relay_between_pods};
 use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::backup::trial_load::DEFAULT_DATABASE;
@@ -17,11 +18,11 @@ use crate::decide::helper::{
 use crate::decide::route::MemberTraffic;
 use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{BackupContents, BackupCreationMethod, BackupDescription};
-use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+pub use super::temporary_server_error::TemporaryServerError;
 use super::temporary_server_input::BackupInput;
 pub use super::temporary_server_input::LoadedDump;
 use super::{FILES_SCRIPT, LOAD_SCRIPT, SEND_SCRIPT, read_server_contents};
@@ -59,10 +60,10 @@ pub struct TableCheckResult {
 impl TemporaryServer {
     /// # Errors
     /// If the pod has no IP address.
-    pub fn new(api: &Api, pod: Pod) -> Result<Self, Why> {
-        let ip = pod
-            .ip
-            .ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
+    pub fn new(api: &Api, pod: Pod) -> Result<Self, MissingPodIp> {
+        let ip = pod.ip.ok_or_else(|| MissingPodIp {
+            pod: pod.name.clone(),
+        })?;
         let pod = PodRef {
             namespace: api.namespace().to_owned(),
             name: pod.name,
@@ -89,7 +90,7 @@ impl TemporaryServer {
         &self,
         backup: &BackupDescription,
         place: &BackupLocation,
-    ) -> Result<(), Why> {
+    ) -> Result<(), TemporaryServerError> {
         let function = match backup.method {
             BackupCreationMethod::Logical => "start_empty",
             BackupCreationMethod::Physical => "start_copy",
@@ -105,7 +106,7 @@ impl TemporaryServer {
         &self,
         backup: &BackupDescription,
         place: &BackupLocation,
-    ) -> Result<(), Why> {
+    ) -> Result<(), TemporaryServerError> {
         self.restore_with_function(backup, place, "prepare_copy")
             .await
     }
@@ -115,7 +116,7 @@ impl TemporaryServer {
         backup: &BackupDescription,
         place: &BackupLocation,
         function: &str,
-    ) -> Result<(), Why> {
+    ) -> Result<(), TemporaryServerError> {
         // If the backup does not record lower_case_table_names, the configuration of the cluster
         // decides.
         let is_described = backup.file.sha256.is_some()
@@ -145,15 +146,14 @@ impl TemporaryServer {
                 path: Some(file), ..
             }) => BackupInput::Mounted(format!("{BACKUPS_MOUNT_PATH}/{file}")),
             BackupLocation::Snapshot(_) => {
-                return self
-                    .run_script(&self.build_script(&settings, function))
-                    .await
-                    .map(drop);
+                self.run_script(&self.build_script(&settings, function))
+                    .await?;
+                return Ok(());
             }
             _ => {
-                return Err(Why::Failed(format!(
-                    "{place} was not copied to this machine"
-                )));
+                return Err(TemporaryServerError::BackupNotCopied {
+                    place: place.to_string(),
+                });
             }
         };
 
@@ -193,20 +193,20 @@ impl TemporaryServer {
     }
 
     /// Lists the databases of the temporary server.
-    pub async fn read_contents(&self) -> Result<BackupContents, Why> {
-        Ok(read_server_contents(&self.api, &self.pod, &CatchUpTarget::Nothing).await?)
+    pub async fn read_contents(&self) -> Result<BackupContents, ChangeFailure> {
+        read_server_contents(&self.api, &self.pod, &CatchUpTarget::Nothing).await
     }
 
     /// Reads every table, and counts tables and rows.
     ///
     /// # Errors
     /// If a table is damaged.
-    pub async fn check_tables(&self) -> Result<TableCheckResult, Why> {
+    pub async fn check_tables(&self) -> Result<TableCheckResult, TemporaryServerError> {
         let output = self.run_script(&self.build_script(&[], "check")).await?;
         let parse_count = |what| {
             find_reported_value(&output, what)
                 .and_then(|count| count.parse().ok())
-                .ok_or_else(|| Why::Failed(format!("the {what} were not counted")))
+                .ok_or(TemporaryServerError::NotCounted { what })
         };
 
         Ok(TableCheckResult {
@@ -225,7 +225,7 @@ impl TemporaryServer {
         ordinal: Ordinal,
         extra_settings: &[(&str, &str)],
         function: &str,
-    ) -> Result<String, Why> {
+    ) -> Result<String, TemporaryServerError> {
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
         let ip = snapshot
             .members
@@ -235,7 +235,9 @@ impl TemporaryServer {
         let extra_settings = [extra_settings, &[("packer", RELAY_COMPRESSOR)]].concat();
         let sender = RelayEndpoint {
             pod: &pod,
-            ip: ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?,
+            ip: ip.ok_or_else(|| MissingPodIp {
+                pod: pod.name.clone(),
+            })?,
             script: in_pod::build_sql_script(
                 api,
                 &extra_settings,
@@ -268,7 +270,7 @@ impl TemporaryServer {
         )
     }
 
-    pub(super) async fn run_script(&self, script: &str) -> Result<String, Why> {
+    pub(super) async fn run_script(&self, script: &str) -> Result<String, PodScriptError> {
         in_pod::run_script_for_text(
             &self.api,
             &self.pod,

@@ -18,11 +18,10 @@ use crate::decide::backup::trial_load::{DumpedView, TrialLoadTranslator};
 use crate::model::backup::BackupFileInfo;
 use crate::model::backup::catalog::QualifiedName;
 use crate::model::dump::{DumpError, DumpReader, OutgoingStatement};
-use crate::model::fact::Why;
 
 use super::loader;
 use super::reader::{BackupContentType, ByteStream, decompress, read_dump, read_dump_stream};
-use super::temporary_server::TemporaryServer;
+use super::temporary_server::{TemporaryServer, TemporaryServerError};
 
 const READ_BUFFER_SIZE: usize = 256 << 10;
 
@@ -46,7 +45,10 @@ pub struct LoadedDump {
 
 impl TemporaryServer {
     /// Loads a dump into the empty server.
-    pub(super) async fn load_dump(&self, input: &BackupInput<'_>) -> Result<LoadedDump, Why> {
+    pub(super) async fn load_dump(
+        &self,
+        input: &BackupInput<'_>,
+    ) -> Result<LoadedDump, TemporaryServerError> {
         let has_extended_time = self
             .select("1 FROM DUAL WHERE FROM_UNIXTIME(4000000000) IS NOT NULL")
             .await?;
@@ -57,7 +59,7 @@ impl TemporaryServer {
         let load = async |open: Box<dyn FnOnce() -> Result<DumpReader, DumpError> + Send>| {
             let statements = translated_statements(open, Arc::clone(&rehearsal));
             let loaded = loader::load_statements(self.api(), &self.pod, statements).await;
-            loaded.map_err(|error| Why::Failed(format!("the dump cannot be loaded: {error}")))
+            loaded.map_err(TemporaryServerError::Load)
         };
         match input {
             BackupInput::Local(path) => {
@@ -91,7 +93,7 @@ impl TemporaryServer {
         })
     }
 
-    async fn select(&self, query: &str) -> Result<Vec<Vec<String>>, Why> {
+    async fn select(&self, query: &str) -> Result<Vec<Vec<String>>, TemporaryServerError> {
         let mut connection = SqlConnection::open(self.api(), &self.pod).await?;
         let rows = connection
             .execute(&format!("SELECT /* backup */ {query}"))
@@ -111,7 +113,7 @@ impl TemporaryServer {
         dump: &BackupFileInfo,
         settings: &[(&str, &str)],
         function: &str,
-    ) -> Result<(), Why> {
+    ) -> Result<(), TemporaryServerError> {
         let mounted_path = match input {
             BackupInput::Mounted(path) => path.as_str(),
             BackupInput::Local(_) => "",
@@ -131,7 +133,10 @@ impl TemporaryServer {
         };
 
         match (input, unpacker) {
-            (BackupInput::Mounted(path), Some(_)) => self.run_script(&script(path)).await.map(drop),
+            (BackupInput::Mounted(path), Some(_)) => {
+                self.run_script(&script(path)).await?;
+                Ok(())
+            }
             (BackupInput::Mounted(path), None) => {
                 self.api().notify(&format!(
                     "decompressing the backup on this machine, because the image of {} cannot",
@@ -158,7 +163,7 @@ impl TemporaryServer {
         &self,
         script: &str,
         produce: impl FnOnce(&mut BlockingWriter) -> io::Result<()> + Send + 'static,
-    ) -> Result<(), Why> {
+    ) -> Result<(), TemporaryServerError> {
         let (writer, chunks) = chunks::chunk_channel();
         let (result_sender, mut result_receiver) = oneshot::channel();
         let mut out = BlockingWriter {
@@ -174,18 +179,18 @@ impl TemporaryServer {
         let script_result = run_receiving_script(self.api(), &self.pod, script, chunks).await;
         match result_receiver.try_recv() {
             Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
-                Err(Why::Failed(format!("the backup cannot be read: {error}")))
+                Err(TemporaryServerError::UnreadableBackup(error))
             }
-            _ => script_result.map(drop),
+            _ => script_result.map(drop).map_err(TemporaryServerError::Relay),
         }
     }
 
     /// Passes the contents of a file in the pod to `work`, which must read them on another thread.
-    async fn with_mounted_file<F: Future<Output = Result<(), Why>>>(
+    async fn with_mounted_file<F: Future<Output = Result<(), TemporaryServerError>>>(
         &self,
         path: &str,
         work: impl FnOnce(ByteStream) -> F,
-    ) -> Result<(), Why> {
+    ) -> Result<(), TemporaryServerError> {
         let (writer, chunks) = chunks::chunk_channel();
         let script = self.build_script(&[("from", path)], "send_file");
         let mut working = Box::pin(work(Box::new(chunks.into_blocking_reader())));
@@ -196,7 +201,7 @@ impl TemporaryServer {
         tokio::select! {
             work_result = &mut working => work_result,
             read = reading => match (read, working.await) {
-                (Err(why), Err(_)) if !chunks::is_reader_gone(&why) => Err(why),
+                (Err(error), Err(_)) if !error.has_receiver_ended() => Err(error.into()),
                 (_, work_result) => work_result,
             },
         }

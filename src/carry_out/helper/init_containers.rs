@@ -3,12 +3,12 @@
 use crate::api::PodRef;
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::decide::helper::{HELPER_CONTAINER, Helper};
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::Fact;
 use crate::model::kubernetes::Pod;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{log_message_suffix, parse_start_failure};
 
-use super::{HelperRunner, LOG_LINES};
+use super::{HelperPodError, HelperRunner, LOG_LINES};
 
 impl HelperRunner<'_> {
     /// Describes the log of the init container that blocks the pod, as the end of a sentence. Empty
@@ -46,7 +46,7 @@ impl HelperRunner<'_> {
         &self,
         helper: &Helper,
         snapshot: &Snapshot,
-    ) -> Result<Fact<String>, Why> {
+    ) -> Result<Fact<String>, HelperPodError> {
         let result = self.with_pod(helper, |pod| self.read_log(pod)).await;
 
         let was_blocked = self.blocked_by_init.borrow_mut().remove(&helper.name);

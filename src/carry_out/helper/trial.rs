@@ -10,7 +10,7 @@ use crate::decide::helper::{HELPER_CONTAINER, Helper, TrialResult};
 use crate::model::fact::{Fact, Why};
 
 use super::progress::{HelperPodState, helper_pod_state};
-use super::{CreatedJob, HelperRunner, START_TIMEOUT, why_from_failure};
+use super::{CreatedJob, HelperPodError, HelperRunner, START_TIMEOUT};
 
 /// How long a start program may take to start its server.
 const TRIAL_START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -18,7 +18,7 @@ const TRIAL_START_TIMEOUT: Duration = Duration::from_secs(60);
 impl HelperRunner<'_> {
     /// Runs the start program once, and watches its log until it shows whether the server got the
     /// option. Fails only if the result is unknown.
-    pub async fn run_trial_start(&self, helper: &Helper) -> Result<TrialResult, Why> {
+    pub async fn run_trial_start(&self, helper: &Helper) -> Result<TrialResult, HelperPodError> {
         let created_job = self.create_job(helper).await?;
         let trial = self.watch_trial(&created_job).await;
         // The pod mounts no data, so there is no need to wait for its removal.
@@ -26,14 +26,14 @@ impl HelperRunner<'_> {
         trial
     }
 
-    async fn watch_trial(&self, created_job: &CreatedJob) -> Result<TrialResult, Why> {
+    async fn watch_trial(&self, created_job: &CreatedJob) -> Result<TrialResult, HelperPodError> {
         let started_at = Instant::now();
         let mut running_since = None;
         loop {
             let pod = self
                 .find_job_pod(created_job)
                 .await
-                .map_err(why_from_failure)?;
+                .map_err(HelperPodError::PodsNotListed)?;
             let state = pod.as_ref().map_or(
                 HelperPodState::Pending("its pod was not created yet".to_owned()),
                 helper_pod_state,
@@ -59,7 +59,9 @@ impl HelperRunner<'_> {
                 (state, Some(pod)) => {
                     let log = match self.read_log(pod).await {
                         Fact::Known(log) => log,
-                        Fact::Unknown(why @ Why::Forbidden(_)) => return Err(why),
+                        Fact::Unknown(why @ Why::Forbidden(_)) => {
+                            return Err(HelperPodError::LogUnknown(why));
+                        }
                         Fact::Unknown(_) => String::new(),
                     };
                     if let Some(result) = trial_result_from_log(&log) {

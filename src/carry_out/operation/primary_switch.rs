@@ -36,7 +36,7 @@ use crate::model::snapshot::Snapshot;
 use crate::observe::activity::describe_long_statements;
 
 use super::OperationRunner;
-use super::steps::{end_for_journal_error, record_step_start};
+use super::steps::{StepError, end_for_journal_error, record_step_start};
 
 /// How long the other servers may take to apply the remaining transactions, and to connect to the
 /// new primary.
@@ -69,49 +69,41 @@ impl OperationRunner<'_> {
         plan: &Plan,
         primary_move: &PrimaryMove,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
-    ) -> Result<Result<ActionResults, ChangeFailure>, OperationEnd> {
+    ) -> Result<ActionResults, StepError> {
         let executor = self.step_executor(held);
-        let mut servers = match SwitchConnections::open(
+        let mut servers = SwitchConnections::open(
             &executor,
             snapshot,
             primary_move,
             LoginCheck::Required,
             |ordinal| !primary_move.is_absent(snapshot, ordinal),
         )
-        .await
-        {
-            Ok(servers) => servers,
-            Err(error) => return Ok(Err(error)),
-        };
-        if let Err(error) = servers.ensure_no_blocking_statements(snapshot).await {
-            return Ok(Err(error));
-        }
+        .await?;
+        servers.ensure_no_blocking_statements(snapshot).await?;
 
         let began = Instant::now();
-        if let Err(error) = servers.make_old_primary_read_only().await {
-            return Ok(Err(error));
-        }
+        servers.make_old_primary_read_only().await?;
         let repointed = timeout(
             3 * CATCH_UP_TIMEOUT,
             servers.catch_up_and_repoint(&executor, snapshot, primary_move),
         )
         .await;
         if !matches!(repointed, Ok(true)) {
-            return Ok(Ok(ActionResults::default()));
+            return Ok(ActionResults::default());
         }
         if !self
             .record_and_promote(held, &mut servers, plan, report_progress)
             .await?
         {
-            return Ok(Ok(ActionResults::default()));
+            return Ok(ActionResults::default());
         }
 
         let write_downtime = began.elapsed();
         servers.disconnect_old_clients().await;
-        Ok(Ok(ActionResults {
+        Ok(ActionResults {
             write_downtime: Some(write_downtime),
             ..ActionResults::default()
-        }))
+        })
     }
 
     /// Carries out a failover, where the old primary is down or is fenced by the first step of
@@ -124,7 +116,7 @@ impl OperationRunner<'_> {
         plan: &Plan,
         primary_move: &PrimaryMove,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
-    ) -> Result<Result<ActionResults, ChangeFailure>, OperationEnd> {
+    ) -> Result<ActionResults, StepError> {
         let executor = self.step_executor(held);
         let responds = |ordinal: Ordinal| {
             ordinal != primary_move.from && responding_server(snapshot, ordinal).is_some()
@@ -157,13 +149,8 @@ impl OperationRunner<'_> {
             )
         };
         let (fenced, servers, kept_source) = self.run_with_heartbeat(held, preparations).await?;
-        if let Err(error) = fenced {
-            return Ok(Err(error));
-        }
-        let mut servers = match servers {
-            Ok(servers) => servers,
-            Err(error) => return Ok(Err(error)),
-        };
+        fenced?;
+        let mut servers = servers?;
 
         // Only now is it certain that the old primary sends nothing more. If the new primary is
         // behind, the next check waits for the relay log or elects another replica.
@@ -175,17 +162,17 @@ impl OperationRunner<'_> {
             != Ok(Some(true))
         {
             let pod = snapshot.pod_name(primary_move.to);
-            return Ok(Err(ChangeFailure::Busy(format!(
+            return Err(ChangeFailure::Busy(format!(
                 "{pod} has not yet applied everything that the replicas have received"
-            ))));
+            ))
+            .into());
         }
 
         // Move the clients first: if the old primary starts again now, they do not reach it.
-        let services = match primary_move.services_to_repoint(snapshot) {
-            Ok(services) => services,
-            Err(why) => return Ok(Err(ChangeFailure::OutcomeUnknown(why))),
-        };
-        if let Err(error) = executor
+        let services = primary_move
+            .services_to_repoint(snapshot)
+            .map_err(ChangeFailure::OutcomeUnknown)?;
+        executor
             .repoint_services(
                 snapshot,
                 &services,
@@ -193,10 +180,7 @@ impl OperationRunner<'_> {
                 (primary_move.from, primary_move.to),
                 false,
             )
-            .await
-        {
-            return Ok(Err(error));
-        }
+            .await?;
 
         if let Some(Operation {
             task: Task::Switchover(switchover),
@@ -218,7 +202,7 @@ impl OperationRunner<'_> {
                 .into_values()
                 .for_each(SqlConnection::close);
         }
-        Ok(Ok(ActionResults::default()))
+        Ok(ActionResults::default())
     }
 
     /// Promotes the new primary, and returns whether it accepts writes now. The journal is written

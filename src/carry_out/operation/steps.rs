@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use jiff::Timestamp;
 
-use crate::api::sql::connection::LOCK_WAIT_TIMEOUT_PREFIX;
+use crate::api::sql::connection::ER_LOCK_WAIT_TIMEOUT;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::helper::HelperRunner;
@@ -18,7 +18,6 @@ use crate::decide::operation::plan::action::{Action, RequiredChecks};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
 use super::OperationRunner;
@@ -27,6 +26,26 @@ use super::loop_state::OperationLoopState;
 /// The maximum number of attempts for a step that fails. The cluster is checked before each
 /// attempt.
 pub(super) const MAX_STEP_ATTEMPTS: u32 = 5;
+
+/// Why a step has no results.
+pub(super) enum StepError {
+    /// A change has failed; the step may be retried.
+    Change(ChangeFailure),
+    /// The operation cannot continue, for example because another client has taken it over.
+    OperationEnded(OperationEnd),
+}
+
+impl From<ChangeFailure> for StepError {
+    fn from(failure: ChangeFailure) -> Self {
+        Self::Change(failure)
+    }
+}
+
+impl From<OperationEnd> for StepError {
+    fn from(end: OperationEnd) -> Self {
+        Self::OperationEnded(end)
+    }
+}
 
 impl OperationRunner<'_> {
     pub(super) async fn run_step(
@@ -60,7 +79,7 @@ impl OperationRunner<'_> {
                     &primary_move,
                     report_progress,
                 ))
-                .await?
+                .await
             }
             Some(primary_move) => {
                 Box::pin(self.run_failover_steps(
@@ -70,7 +89,7 @@ impl OperationRunner<'_> {
                     &primary_move,
                     report_progress,
                 ))
-                .await?
+                .await
             }
             None => {
                 let executor = self.step_executor(held);
@@ -84,7 +103,7 @@ impl OperationRunner<'_> {
                     .run_with_heartbeat(held, Box::pin(interruptible_action))
                     .await?
                 {
-                    Some(outcome) => outcome,
+                    Some(outcome) => outcome.map_err(StepError::Change),
                     None if self.is_past_deadline() => {
                         return Err(self.end_with_timeout(held, &step.description).await);
                     }
@@ -95,6 +114,11 @@ impl OperationRunner<'_> {
                     }
                 }
             }
+        };
+        let outcome = match outcome {
+            Ok(results) => Ok(results),
+            Err(StepError::Change(failure)) => Err(failure),
+            Err(StepError::OperationEnded(end)) => return Err(end),
         };
         state.last_step_at = Instant::now();
 
@@ -284,20 +308,18 @@ impl OperationRunner<'_> {
         error: ChangeFailure,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let why = Why::from(error.clone()).to_string();
+        let why = error.to_string();
         // After any error, a read can safely be repeated, and so can a write of the same value.
         let should_retry = match &error {
             ChangeFailure::Forbidden(_) => false,
             // Every attempt makes clients wait for the locked table, too.
-            ChangeFailure::Rejected(message)
-                if step.action.waits_for_locks()
-                    && message.starts_with(LOCK_WAIT_TIMEOUT_PREFIX) =>
-            {
-                false
-            }
-            ChangeFailure::Rejected(_) | ChangeFailure::NotRun(_) => {
-                step.action.properties().is_repeatable
-            }
+            ChangeFailure::SqlError {
+                code: ER_LOCK_WAIT_TIMEOUT,
+                ..
+            } if step.action.waits_for_locks() => false,
+            ChangeFailure::Rejected(_)
+            | ChangeFailure::SqlError { .. }
+            | ChangeFailure::NotRun(_) => step.action.properties().is_repeatable,
             ChangeFailure::NotFound
             | ChangeFailure::Conflict
             | ChangeFailure::AlreadyExists

@@ -4,6 +4,8 @@
 //! from `receive_from_peer`. Both functions fail if the copy does, on either route. Both scripts
 //! call `beat` while they work, and end with `echo "$done"`.
 
+mod error;
+
 use std::time::Duration;
 
 use futures::future::{Either, select, try_join};
@@ -21,6 +23,8 @@ use crate::model::fact::Why;
 
 use super::in_pod::{self, DONE_LINE, PodScriptError};
 
+pub use error::{MissingPodIp, RelayError};
+
 const RELAY_SHELL_FUNCTIONS: &str = include_str!("relay.sh");
 
 /// If one side of a direct copy fails, the other one ends within this time, and may know why.
@@ -33,22 +37,6 @@ pub(super) struct RelayEndpoint<'a> {
     /// The address of the pod.
     pub ip: &'a str,
     pub script: String,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum RelayError {
-    #[error("{0}")]
-    Failed(Why),
-    /// The connection of an exec broke during a direct copy, which may still continue.
-    #[error("{0}")]
-    Disconnected(Why),
-}
-
-impl From<RelayError> for Why {
-    fn from(error: RelayError) -> Self {
-        let (RelayError::Failed(why) | RelayError::Disconnected(why)) = error;
-        why
-    }
 }
 
 /// Copies data by running both scripts, and returns what the sender and the receiver have printed.
@@ -64,10 +52,7 @@ pub(super) async fn relay_between_pods(
     let route = loop {
         match choose_route(traffic, probe) {
             Some(route) => break route,
-            None => {
-                let probed = Box::pin(probe_port(api, sender, receiver)).await;
-                probe = Some(probed.map_err(RelayError::Failed)?);
-            }
+            None => probe = Some(Box::pin(probe_port(api, sender, receiver)).await?),
         }
     };
 
@@ -78,9 +63,7 @@ pub(super) async fn relay_between_pods(
                 "copying from {} to {} through the API server and this machine, because {reason}",
                 sender.pod.name, receiver.pod.name
             ));
-            Box::pin(relay_through_exec(api, sender, receiver))
-                .await
-                .map_err(RelayError::Failed)
+            Box::pin(relay_through_exec(api, sender, receiver)).await
         }
     }
 }
@@ -91,11 +74,11 @@ pub(super) async fn run_receiving_script(
     pod: &PodRef,
     script: &str,
     chunks: ChunkReader,
-) -> Result<String, Why> {
+) -> Result<String, RelayError> {
     let script = format!("{}begin_receiving\n{script}", relay_preamble("exec", ""));
     chunks::write_to_script(api, pod, &script, chunks, DONE_LINE)
         .await
-        .map_err(|why| prefix_with_pod_name(pod, why))
+        .map_err(|error| RelayError::from_transfer(pod, error))
 }
 
 /// Runs a script that pipes data into `send_to_peer`, and returns what else it has printed.
@@ -104,11 +87,11 @@ pub(super) async fn run_sending_script(
     pod: &PodRef,
     script: &str,
     writer: ChunkWriter,
-) -> Result<String, Why> {
+) -> Result<String, RelayError> {
     let script = format!("{}begin_sending\n{script}", relay_preamble("exec", ""));
     chunks::read_from_script(api, pod, &script, writer, DONE_LINE)
         .await
-        .map_err(|why| prefix_with_pod_name(pod, why))
+        .map_err(|error| RelayError::from_transfer(pod, error))
 }
 
 fn relay_preamble(route: &str, address: &str) -> String {
@@ -117,18 +100,11 @@ fn relay_preamble(route: &str, address: &str) -> String {
     script
 }
 
-fn prefix_with_pod_name(pod: &PodRef, why: Why) -> Why {
-    match why {
-        Why::Forbidden(_) => why,
-        why => Why::Failed(format!("{}: {why}", pod.name)),
-    }
-}
-
 async fn probe_port(
     api: &Api,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
-) -> Result<PortProbe, Why> {
+) -> Result<PortProbe, PodScriptError> {
     let run = async |pod, address: String, call| {
         let script =
             relay_preamble("direct", &address) + &in_pod::build_plain_script(&[], &[], call);
@@ -151,7 +127,7 @@ async fn relay_through_exec(
     api: &Api,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
-) -> Result<(String, String), Why> {
+) -> Result<(String, String), RelayError> {
     let (writer, chunks) = chunks::chunk_channel();
     let sending = run_sending_script(api, sender.pod, &sender.script, writer);
     let receiving = run_receiving_script(api, receiver.pod, &receiver.script, chunks);
@@ -160,7 +136,7 @@ async fn relay_through_exec(
     let limit = HelperKind::BackupStorage.lifetime();
     timeout(limit, try_join(sending, receiving))
         .await
-        .map_err(|_| Why::TimedOut(limit))?
+        .map_err(|_| RelayError::TimedOut(limit))?
 }
 
 async fn relay_directly(
@@ -168,11 +144,12 @@ async fn relay_directly(
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
 ) -> Result<(String, String), RelayError> {
+    use PodScriptError::MayHaveRun;
+
     let run = async |side: &RelayEndpoint<'_>, address: String| {
         let script = relay_preamble("direct", &address) + &side.script;
         let limit = HelperKind::BackupStorage.lifetime();
-        let printed = in_pod::run_script(api, side.pod, script.as_bytes(), limit).await?;
-        Ok(String::from_utf8_lossy(&printed).into_owned())
+        in_pod::run_script_for_text(api, side.pod, &script, limit).await
     };
     let sending = Box::pin(run(sender, connect_address(receiver.ip)));
     let receiving = Box::pin(run(receiver, listen_address(sender.ip)));
@@ -180,42 +157,40 @@ async fn relay_directly(
     let outcomes = match select(sending, receiving).await {
         Either::Left((sent @ Ok(_), receiving)) => (sent, receiving.await),
         Either::Right((received @ Ok(_), sending)) => (sending.await, received),
-        Either::Left((sent, receiving)) => (sent, wait_for_peer_exit(receiving).await),
-        Either::Right((received, sending)) => (wait_for_peer_exit(sending).await, received),
+        Either::Left((sent, receiving)) => {
+            (sent, wait_for_peer_exit(receiver.pod, receiving).await)
+        }
+        Either::Right((received, sending)) => {
+            (wait_for_peer_exit(sender.pod, sending).await, received)
+        }
     };
 
-    let sender = &sender.pod.name;
-    let receiver = &receiver.pod.name;
+    // A side whose script has ended says more than one whose connection was lost.
     Err(match outcomes {
         (Ok(sent), Ok(received)) => return Ok((sent, received)),
-        (Err(lost @ PodScriptError::MayHaveRun(_)), Ok(_) | Err(PodScriptError::MayHaveRun(_))) => {
-            RelayError::Disconnected(lost.into_why(sender))
-        }
-        (Ok(_), Err(lost @ PodScriptError::MayHaveRun(_))) => {
-            RelayError::Disconnected(lost.into_why(receiver))
-        }
-        (Err(error), Ok(_) | Err(PodScriptError::MayHaveRun(_))) => {
-            RelayError::Failed(error.into_why(sender))
-        }
-        (Ok(_) | Err(PodScriptError::MayHaveRun(_)), Err(error)) => {
-            RelayError::Failed(error.into_why(receiver))
-        }
-        (Err(sent), Err(received)) => RelayError::Failed(Why::Failed(format!(
-            "{}; {}",
-            sent.into_why(sender),
-            received.into_why(receiver)
-        ))),
+        (Err(lost @ MayHaveRun { .. }), Ok(_) | Err(MayHaveRun { .. }))
+        | (Ok(_), Err(lost @ MayHaveRun { .. })) => RelayError::Disconnected(lost),
+        (Err(error), Ok(_) | Err(MayHaveRun { .. }))
+        | (Ok(_) | Err(MayHaveRun { .. }), Err(error)) => RelayError::Script(error),
+        (Err(sender), Err(receiver)) => RelayError::BothSidesFailed {
+            sender: Box::new(sender),
+            receiver: Box::new(receiver),
+        },
     })
 }
 
 async fn wait_for_peer_exit(
-    side: impl Future<Output = Result<String, PodScriptError>>,
+    pod: &PodRef,
+    script: impl Future<Output = Result<String, PodScriptError>>,
 ) -> Result<String, PodScriptError> {
-    timeout(PEER_EXIT_TIMEOUT, side)
+    timeout(PEER_EXIT_TIMEOUT, script)
         .await
-        .unwrap_or(Err(PodScriptError::MayHaveRun(Why::TimedOut(
-            PEER_EXIT_TIMEOUT,
-        ))))
+        .unwrap_or_else(|_| {
+            Err(PodScriptError::MayHaveRun {
+                pod: pod.name.clone(),
+                why: Why::TimedOut(PEER_EXIT_TIMEOUT),
+            })
+        })
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -80,7 +80,10 @@ fn a_rollout_and_its_revert_leave_the_spec_unchanged() {
         &rollout_at("mariadb:11.4", 0),
         &rollout_at("mariadb:11.8", 3),
     );
-    assert_eq!(missing.unwrap_err(), "the pod template has no container db");
+    assert_eq!(
+        missing.unwrap_err().to_string(),
+        "the pod template has no container db"
+    );
 }
 
 #[test]

@@ -20,7 +20,6 @@ use crate::decide::helper::{
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupDescription, LastBackup};
-use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
@@ -274,13 +273,4 @@ pub(super) async fn connect_to_api(
 ) -> Result<Api, Failure> {
     let flags = (&request.connection).into();
     connect(&flags, &process.env, process.home.as_deref()).await
-}
-
-pub(in crate::commands) fn failure_from_why(why: &Why) -> Failure {
-    let kind = if matches!(why, Why::Forbidden(_)) {
-        FailureKind::Forbidden
-    } else {
-        FailureKind::Other
-    };
-    Failure::new(kind, why.to_string())
 }

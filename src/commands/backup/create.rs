@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::api::permission::MayBeForbidden;
 use crate::carry_out::backup::operator_backup::OperatorBackupRequest;
 use crate::carry_out::backup::storage::snapshot::PendingVolumeSnapshot;
 use crate::carry_out::backup::storage::stream::StreamWriter;
@@ -31,7 +32,7 @@ use crate::output::backup::OperatorBackupReport;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
-use super::cluster::{ClusterHandle, failure_from_why};
+use super::cluster::ClusterHandle;
 use super::storages::StorageAccess;
 
 /// Runs `backup create`.
@@ -116,8 +117,7 @@ async fn create_and_record_backup(
     if !place.is_stream()
         && let Err(denied) = cluster.record_last_backup(&place, &backup).await
     {
-        let why = Why::from(denied);
-        printer.print_progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
+        printer.print_progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {denied}"));
     }
 
     Ok((place, backup))
@@ -320,7 +320,7 @@ async fn create_backup_at(
                 volume_snapshot
                     .take_snapshot(&task, &claim, &datadir, |text| printer.print_progress(text))
                     .await
-                    .map_err(|why| explain(failure_from_why(&why)))
+                    .map_err(|error| explain(error.to_failure()))
             };
             let result = await_or_cancel(process, args.timeout, Box::pin(work_in_progress)).await;
             volume_snapshot.delete_if_incomplete().await;

@@ -1,5 +1,6 @@
 //! The `backup errant` command.
 
+use std::fmt::Display;
 use std::path::Path;
 
 use crate::api::{Api, PodRef};
@@ -10,7 +11,6 @@ use crate::cli::backup::BackupErrantArgs;
 use crate::commands::cluster::{fail_invalid_pod_name, parse_pod_name};
 use crate::decide::errant::{self, primary_to_compare_with};
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
@@ -100,14 +100,14 @@ pub(in crate::commands) async fn save_errant(
     observe::add_binlog_starts(api, snapshot, depth).await;
 
     let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
-    let not_saved_error = |kind, why| {
+    let not_saved_error = |kind, cause: &dyn Display| {
         let name = &snapshot.target.name;
         let pod = &pod.name;
-        Failure::new(kind, format!("the transactions of {pod} were not all saved: {why}"))
+        Failure::new(kind, format!("the transactions of {pod} were not all saved: {cause}"))
             .hint(format!("save all of its data instead: `kubectl mariadb backup create {name} --from {pod} --to {pod}.sql`"))
     };
     let gtids = errant::errant_transactions(snapshot, ordinal, primary)
-        .map_err(|why| not_saved_error(FailureKind::Unobserved, why))?;
+        .map_err(|why| not_saved_error(FailureKind::Unobserved, &why))?;
     let empty_report = SavedTransactions::empty(snapshot, ordinal, primary);
     if gtids.is_empty() {
         return Ok(empty_report);
@@ -115,7 +115,7 @@ pub(in crate::commands) async fn save_errant(
 
     let extracted = save_errant_transactions(api, &pod, &gtids, file)
         .await
-        .map_err(|why| not_saved_error(FailureKind::Other, why))?;
+        .map_err(|error| not_saved_error(FailureKind::Other, &error))?;
     let incompleteness = match errant::binlog_contains_all(snapshot, ordinal, &gtids) {
         Some(true) => return Ok(empty_report.with_saved_file(file, &extracted)),
         Some(false) => "earlier ones were purged from its binary log",
@@ -123,10 +123,10 @@ pub(in crate::commands) async fn save_errant(
     };
     Err(not_saved_error(
         FailureKind::Other,
-        Why::Failed(format!(
+        &format!(
             "{} has the last {}, but {incompleteness}",
             file.display(),
             extracted.count
-        )),
+        ),
     ))
 }

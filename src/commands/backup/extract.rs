@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::api::permission::MayBeForbidden;
 use crate::carry_out::backup::logs::BinlogChanges;
 use crate::carry_out::backup::storage::stream::StreamWriter;
 use crate::carry_out::backup::temporary_server::TemporaryServer;
@@ -23,7 +24,7 @@ use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
 use super::accessible::AccessibleBackup;
-use super::cluster::{ClusterHandle, failure_from_why};
+use super::cluster::ClusterHandle;
 use super::create::ensure_can_create;
 use super::list_and_verify::TrialRestore;
 use super::storages::StorageOpener;
@@ -107,7 +108,7 @@ impl DumpExtraction<'_> {
                 let mut contents = server
                     .read_contents()
                     .await
-                    .map_err(|why| failure_from_why(&why))?;
+                    .map_err(|error| error.to_failure())?;
                 contents.databases =
                     select_databases(contents.databases, self.databases, "the backup")?;
                 contents.has_all_databases = Some(
@@ -159,7 +160,7 @@ impl DumpExtraction<'_> {
                 }
                 task.create_local_file(self.output_path, report_bytes)
                     .await
-                    .map_err(|why| failure_from_why(&why))
+                    .map_err(|error| error.to_failure())
             };
 
         let (_, _, extracted_backup) = TrialRestore {
@@ -181,8 +182,9 @@ async fn apply_changes(
     printer: &mut Printer,
 ) -> Result<String, Failure> {
     printer.print_progress("applying the changes from the binary logs");
-    server.replay_changes(changes).await.map_err(|why| {
-        failure_from_why(&why)
+    server.replay_changes(changes).await.map_err(|error| {
+        error
+            .to_failure()
             .hint("choose an earlier time or another backup, or leave out --to-time")
     })?;
     Ok(changes.history.position.to_string())

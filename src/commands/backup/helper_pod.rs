@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use crate::api::Api;
+use crate::api::permission::MayBeForbidden;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::carry_out::helper::HelperRunner;
 use crate::decide::helper::Helper;
 use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::process::{Process, until_interrupted, with_time_limit};
-
-use super::cluster::failure_from_why;
 
 /// Returns the suffix for the name of a helper pod. It differs between commands, because several
 /// may run at the same time.
@@ -34,7 +32,7 @@ pub(super) async fn with_helper_pod<T, F: Future<Output = Result<T, Failure>>>(
 
     let working = async {
         let result = helpers.with_pod(helper, work).await;
-        result.map_err(|why| failure_from_why(&why))?
+        result.map_err(|error| error.to_failure())?
     };
     let working = with_time_limit(timeout, "nothing was made", Box::pin(working));
     let result = until_interrupted(process.signals, working).await;
@@ -100,10 +98,7 @@ fn explain_denial(denied: ChangeFailure) -> Failure {
         .hint(format!("you need the permission to {permission}")),
         denied => Failure::new(
             FailureKind::Other,
-            format!(
-                "a helper pod is required, and the API server rejects it: {}",
-                Why::from(denied)
-            ),
+            format!("a helper pod is required, and the API server rejects it: {denied}"),
         ),
     }
 }

@@ -2,23 +2,25 @@
 
 use std::time::Instant;
 
+use crate::api::permission::MayBeForbidden;
 use crate::carry_out::backup::storage::Storage;
 use crate::carry_out::backup::storage::pvc::PvcStorage;
-use crate::carry_out::backup::temporary_server::{TableCheckResult, TemporaryServer};
+use crate::carry_out::backup::temporary_server::{
+    TableCheckResult, TemporaryServer, TemporaryServerError,
+};
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupListArgs, BackupVerifyArgs, HelperPodArgs, VerifyLevel};
 use crate::decide::backup::databases::select_databases;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupContents, BackupCreationMethod, BackupDescription, Database};
-use crate::model::fact::Why;
 use crate::output::Printer;
 use crate::output::backup::{BackupList, StoredBackup, TestRestoreResult};
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
 use super::accessible::{AccessibleBackup, unusable_backup_failure};
-use super::cluster::{ClusterHandle, failure_from_why};
+use super::cluster::ClusterHandle;
 use super::foreign_dump;
 use super::storages::{StorageAccess, StorageOpener, single_backup_path};
 
@@ -137,9 +139,14 @@ async fn verify_by_restoring(
             return Ok(None);
         }
 
-        let to_failure = |why: Why| unusable_backup_failure(why.to_string());
-        let table_check = server.check_tables().await.map_err(to_failure)?;
-        let actual = server.read_contents().await.map_err(to_failure)?;
+        let table_check = server
+            .check_tables()
+            .await
+            .map_err(|error| unusable_backup_failure(error.to_string()))?;
+        let actual = server
+            .read_contents()
+            .await
+            .map_err(|error| unusable_backup_failure(error.to_string()))?;
         if let Some(problem) = describe_missing_database(&backup.contents, &actual) {
             return Err(unusable_backup_failure(problem));
         }
@@ -216,40 +223,65 @@ impl TrialRestore<'_> {
         let helper = cluster
             .temporary_server_helper(place, &backup, helper_args.image.as_deref())
             .await;
-        let (seconds, result) = cluster.run_in_helper_pod(helper, helper_args, |pod| async {
-            let mut server = TemporaryServer::new(&cluster.api, pod).map_err(|why| failure_from_why(&why))?;
+        let restore_and_work = |pod| async {
+            let mut server = TemporaryServer::new(&cluster.api, pod)?;
             if let Some(name) = self.default_database {
                 name.clone_into(&mut server.default_database);
             }
             if let BackupLocation::Pvc(on_pvc) = place {
-                let store = PvcStorage::for_reading(&cluster.api, server.pod.clone()).with_pvc_name(&on_pvc.claim);
+                let store = PvcStorage::for_reading(&cluster.api, server.pod.clone())
+                    .with_pvc_name(&on_pvc.claim);
                 store.verify_backup(&place.path(), &mut |_| {}).await?;
             }
 
-            printer.print_progress(&format!("restoring {}, as of {}", backup.describe_databases(), backup.as_of()));
+            printer.print_progress(&format!(
+                "restoring {}, as of {}",
+                backup.describe_databases(),
+                backup.as_of()
+            ));
             let started_at = Instant::now();
-            let restore_result = if self.should_start_server { server.start(&backup, place).await } else { server.prepare_physical_backup(&backup, place).await };
-            restore_result.map_err(|why| {
-                // A backup that must be converted first may be a good one.
-                if why.to_string().contains(": run `") {
-                    return failure_from_why(&why);
-                }
-                let version = backup.origin.as_ref().map_or_else(String::new, |origin| format!(" ({})", origin.server_version));
-                Failure::new(FailureKind::Other, why.to_string()).hint(format!(
-                    "if {} runs another series than the backup{version}, name an image of that series with --image; otherwise do not \
-                     rely on this backup",
-                    cluster.target.name
-                ))
-            })?;
+            let restore_result = if self.should_start_server {
+                server.start(&backup, place).await
+            } else {
+                server.prepare_physical_backup(&backup, place).await
+            };
+            restore_result
+                .map_err(|error| explain_restore_error(&error, &backup, &cluster.target.name))?;
 
             for remark in server.load_remarks() {
                 printer.print_progress(&remark);
             }
-            Ok((started_at.elapsed().as_secs(), work(&server, &backup, printer).await?))
-        })
-        .await?;
+            Ok((
+                started_at.elapsed().as_secs(),
+                work(&server, &backup, printer).await?,
+            ))
+        };
+
+        let (seconds, result) = cluster
+            .run_in_helper_pod(helper, helper_args, restore_and_work)
+            .await?;
         Ok((backup, seconds, result))
     }
+}
+
+/// The failure for a backup that a temporary server could not restore. It advises against the
+/// backup, unless that only has to be converted first.
+fn explain_restore_error(
+    error: &TemporaryServerError,
+    backup: &BackupDescription,
+    cluster_name: &str,
+) -> Failure {
+    if error.needs_conversion() {
+        return error.to_failure();
+    }
+
+    let version = backup.origin.as_ref().map_or_else(String::new, |origin| {
+        format!(" ({})", origin.server_version)
+    });
+    Failure::new(FailureKind::Other, error.to_string()).hint(format!(
+        "if {cluster_name} runs another series than the backup{version}, name an image of that \
+         series with --image; otherwise do not rely on this backup"
+    ))
 }
 
 /// Returns a sentence about a database that the backup should contain and does not. Tables are not

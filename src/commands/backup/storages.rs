@@ -25,7 +25,7 @@ use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, until_interrupted, with_time_limit};
 
-use super::cluster::{ClusterHandle, connect_to_api, failure_from_why};
+use super::cluster::{ClusterHandle, connect_to_api};
 use super::create::ensure_can_create_file;
 use super::helper_pod::{helper_name_suffix, with_helper_pod};
 
@@ -257,7 +257,7 @@ impl<'a> StorageOpener<'a> {
             .pvc_helper_candidates(claim, access == StorageAccess::Write)
             .await?;
         let working = |pod| async {
-            let store = PvcStorage::new(api, pod).map_err(|why| failure_from_why(&why))?;
+            let store = PvcStorage::new(api, pod)?;
             work(&store.with_pvc_name(claim)).await
         };
         with_helper_pod(

@@ -5,6 +5,7 @@ use futures::future::join_all;
 use super::context::{SqlContext, SqlServer};
 use super::input::CheckedInput;
 use super::run::{ResultSink, StatementRunner, connect_failure, load_context};
+use crate::api::sql::client::SqlSessionError;
 use crate::cli::{self, CommandLine};
 use crate::decide::sql::{ChosenRole, SqlEffect, ensure_has_members};
 use crate::failure::{Exit, Failure};
@@ -35,7 +36,11 @@ pub fn run_on_all_servers(
                 match member.server.known() {
                     Ok(_) => query_server(request, args, input, context, pod, interrupts).await,
                     Err(why) => BufferedServerResults {
-                        failure: Some(connect_failure(&pod, why, &args.on)),
+                        failure: Some(connect_failure(
+                            &pod,
+                            &SqlSessionError::NotStarted(why.clone()),
+                            &args.on,
+                        )),
                         pod,
                         statement_results: Vec::new(),
                     },

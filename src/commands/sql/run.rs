@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use super::context::{SqlContext, SqlServer};
 use super::input::{CheckedInput, InputStatement, InputStatements};
+use crate::api::permission::MayBeForbidden;
 use crate::api::sql::client::{
-    ClientSession, SessionStatus, StatementOutcome, StatementOutput, kill_connection, kill_query,
+    ClientSession, SessionStatus, SqlSessionError, StatementOutcome, StatementOutput,
+    kill_connection, kill_query,
 };
 use crate::cli::{self, CommandLine};
 use crate::decide::sql::{ChosenRole, ServerSelector, SqlEffect};
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::fact::Why;
 use crate::model::sql::SplitStatement;
 use crate::output::Printer;
 use crate::output::progress::with_spinner;
@@ -213,7 +214,7 @@ impl<'a> StatementRunner<'a> {
             ClientSession::open(api, &server.pod, login, !args.write, timeout).await
         };
         let (session, session_status) =
-            opened.map_err(|why| connect_failure(&server.pod.name, &why, &args.on))?;
+            opened.map_err(|error| connect_failure(&server.pod.name, &error, &args.on))?;
 
         if server.effect == SqlEffect::ChangesData && session_status.is_server_read_only {
             return Err(Failure::new(
@@ -448,7 +449,7 @@ impl<'a> StatementRunner<'a> {
 
     /// Kills the statement over a second connection, and discards its output meanwhile: a server
     /// that waits for its client does not notice the kill.
-    async fn kill_statement(&mut self) -> Result<(), Why> {
+    async fn kill_statement(&mut self) -> Result<(), SqlSessionError> {
         let SqlContext { api, login, .. } = self.context;
         let pod = &self.server.pod;
         let connection_id = self.session_status.connection_id;
@@ -483,11 +484,11 @@ impl<'a> StatementRunner<'a> {
         killed
     }
 
-    fn connection_lost_failure(&self, why: &Why) -> Failure {
+    fn connection_lost_failure(&self, error: &SqlSessionError) -> Failure {
         let pod = &self.server.pod.name;
         let connection_id = self.session_status.connection_id;
         let message = format!(
-            "the connection to {pod} was lost, the statement may or may not have run to its end: {why}"
+            "the connection to {pod} was lost, the statement may or may not have run to its end: {error}"
         );
         Failure::new(FailureKind::Other, message).hint(format!(
             "check its effect before you run it again; it was connection {connection_id} of {pod}"
@@ -496,19 +497,17 @@ impl<'a> StatementRunner<'a> {
 }
 
 /// The failure for a server that could not be connected to.
-pub fn connect_failure(pod: &str, why: &Why, on: &ServerSelector) -> Failure {
-    let kind = if matches!(why, Why::Forbidden(_)) {
+pub fn connect_failure(pod: &str, error: &SqlSessionError, on: &ServerSelector) -> Failure {
+    let kind = if error.missing_permission().is_some() {
         FailureKind::Forbidden
     } else {
         FailureKind::Unobserved
     };
-    let failure = Failure::new(kind, format!("{pod} cannot be queried: {why}"));
+    let failure = Failure::new(kind, format!("{pod} cannot be queried: {error}"));
 
-    match (why, on) {
-        (Why::Forbidden(permission), _) => {
-            failure.hint(format!("you need the permission to {permission}"))
-        }
-        (Why::TimedOut(_), _) => {
+    match (error.missing_permission(), on) {
+        (Some(permission), _) => failure.hint(format!("you need the permission to {permission}")),
+        _ if error.is_timeout() => {
             failure.hint("set a longer --pod-timeout, or see `kubectl mariadb status`")
         }
         _ => failure.hint("see `kubectl mariadb status`"),

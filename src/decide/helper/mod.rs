@@ -31,8 +31,8 @@ pub use backups::{
     requested_claim_size,
 };
 pub use log::{
-    confirm_grastate_written, confirm_gvwstate_written, confirm_seed_finished, missing_provider,
-    parse_server_version,
+    HelperLogError, confirm_grastate_written, confirm_gvwstate_written, confirm_seed_finished,
+    missing_provider, parse_server_version,
 };
 pub use manifest::{
     HELPER_CONTAINER, HELPER_LABEL, HelperBuilder, STATEFUL_SET_LABEL, helper_selector,

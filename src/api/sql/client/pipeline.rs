@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use crate::api::sql::xml::{XmlItem, XmlReader};
 use crate::api::{Api, PodRef};
-use crate::model::fact::Why;
 use crate::model::sql::Quoting;
 use crate::model::sql::split::escape_delimiter_word_in_bytes;
 
 use super::{
     CLEAR_WARNINGS_SQL, ClientSession, OnError, ResultSource, STATUS_COLUMN, SessionStatus,
-    SqlDiagnostic, SqlLogin, StatementOutcome, StatementOutput, parse_diagnostic,
+    SqlDiagnostic, SqlLogin, SqlSessionError, StatementOutcome, StatementOutput, parse_diagnostic,
 };
 
 /// The status query that follows each pipelined statement.
@@ -38,7 +37,7 @@ impl ClientSession {
         login: &SqlLogin,
         read_only: bool,
         limit: Duration,
-    ) -> Result<(Self, SessionStatus), Why> {
+    ) -> Result<(Self, SessionStatus), SqlSessionError> {
         let (mut session, status) =
             Self::start(api, pod, login, read_only, OnError::Exit, limit).await?;
         session.pipeline = Some(Pipeline::new(status.clone()));

@@ -11,16 +11,18 @@ mod stored;
 
 use std::io;
 
+use crate::api::permission::MayBeForbidden;
 use crate::decide::backup::logs::BinlogDiscontinuity;
 use crate::decide::backup::logs::history::UnusableBackupError;
 use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
 
 use super::storage::StorageError;
 
 pub use collection::{BinlogChanges, BinlogCollection};
 pub use copy::copy_logs;
 pub use reader::BinlogFileError;
+pub use replay::ReplayError;
+use server::ServerBinlogError;
 pub use stored::StoredBinlogs;
 
 #[derive(Debug, thiserror::Error)]
@@ -31,8 +33,11 @@ pub enum BinlogError {
     UnusableBase(#[from] UnusableBackupError),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the binary logs of {pod} cannot be read: {why}")]
-    UnreadableOnServer { pod: String, why: Why },
+    #[error("the binary logs of {pod} cannot be read: {source}")]
+    UnreadableOnServer {
+        pod: String,
+        source: ServerBinlogError,
+    },
     #[error("{name} cannot be used: {source}")]
     UnusableFile {
         name: String,
@@ -50,9 +55,9 @@ impl From<BinlogError> for Failure {
             BinlogError::Storage(error) => error.into(),
             BinlogError::UnusableBase(_) => Self::new(FailureKind::Refused, message),
             BinlogError::UnreadableOnServer {
-                why: Why::Forbidden(_),
+                source: ServerBinlogError::Transfer(error),
                 ..
-            } => Self::new(FailureKind::Forbidden, message),
+            } if error.missing_permission().is_some() => Self::new(FailureKind::Forbidden, message),
             BinlogError::UnreadableOnServer { .. } | BinlogError::UnusableFile { .. } => {
                 Self::new(FailureKind::Other, message)
             }

@@ -1,24 +1,48 @@
 //! Applies binary log changes to a temporary server.
 
-use std::io::Seek as _;
+use std::io::{self, Seek as _};
 
 use jiff::Timestamp;
 
 use crate::api::Api;
-use crate::api::transfer::send_file;
+use crate::api::permission::MayBeForbidden;
+use crate::api::transfer::{FileTransferError, TransferError, send_file};
 use crate::carry_out::backup::storage::local::LocalStorage;
 use crate::carry_out::backup::storage::pvc::PvcStorage;
 use crate::carry_out::backup::temporary_server::TemporaryServer;
 use crate::carry_out::in_pod;
 use crate::decide::helper::TEMPORARY_SERVER_PATH;
+use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
 use crate::model::backup::place::BackupLocation;
-use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
-use super::{BinlogChanges, BinlogCollection, StoredBinlogs};
+use super::{BinlogChanges, BinlogCollection, BinlogError, StoredBinlogs};
 
 const REPLAY_SCRIPT: &str = include_str!("replay.sh");
+
+/// Why the changes since a backup were not applied.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplayError {
+    #[error(transparent)]
+    StoredLogs(Box<BinlogError>),
+    /// The changes could not be collected from the stored logs and the servers.
+    #[error(transparent)]
+    ChangesNotCollected(Failure),
+    #[error("the temporary file with the changes cannot be read: {0}")]
+    TemporaryFile(#[from] io::Error),
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
+}
+
+impl MayBeForbidden for ReplayError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::Transfer(error) => error.missing_permission(),
+            _ => None,
+        }
+    }
+}
 
 impl TemporaryServer {
     /// Finds and applies the changes up to and including the second `until`, during an operation.
@@ -33,7 +57,7 @@ impl TemporaryServer {
         backup: &BackupDescription,
         place: &BackupLocation,
         until: Timestamp,
-    ) -> Result<(), Why> {
+    ) -> Result<(), ReplayError> {
         let logs = match place {
             BackupLocation::Local(_) => {
                 BinlogCollection::from_stored(
@@ -53,12 +77,12 @@ impl TemporaryServer {
             }
             _ => BinlogCollection::empty(),
         };
-        let logs = logs.map_err(|error| Why::Failed(error.to_string()))?;
+        let logs = logs.map_err(|error| ReplayError::StoredLogs(Box::new(error)))?;
 
         let changes = logs
             .changes_until(api, snapshot, backup, until, |_| {})
             .await;
-        self.replay_changes(&changes.map_err(|failure| Why::Failed(failure.message))?)
+        self.replay_changes(&changes.map_err(ReplayError::ChangesNotCollected)?)
             .await
     }
 
@@ -66,20 +90,15 @@ impl TemporaryServer {
     ///
     /// # Errors
     /// If a change cannot be applied.
-    pub async fn replay_changes(&self, changes: &BinlogChanges) -> Result<(), Why> {
+    pub async fn replay_changes(&self, changes: &BinlogChanges) -> Result<(), ReplayError> {
         let Some(last) = &changes.history.last_applied else {
             return Ok(());
         };
 
-        let read_error = |error| {
-            Why::Failed(format!(
-                "the temporary file with the changes cannot be read: {error}"
-            ))
-        };
         let mut file = &changes.file.file;
-        file.rewind().map_err(read_error)?;
+        file.rewind()?;
 
-        let size = file.metadata().map_err(read_error)?.len().to_string();
+        let size = file.metadata()?.len().to_string();
         let last = last.gtid.to_string();
         let settings = [
             ("volume", TEMPORARY_SERVER_PATH),
@@ -88,6 +107,9 @@ impl TemporaryServer {
         ];
         let script = in_pod::build_sql_script(self.api(), &settings, &[REPLAY_SCRIPT], "replay");
         let sent = send_file(self.api(), &self.pod, &script, &mut file, in_pod::DONE_LINE).await;
-        sent.map_err(|cut| cut.into_why(read_error))
+        sent.map_err(|error| match error {
+            FileTransferError::Local(error) => error.into(),
+            FileTransferError::Remote(error) => error.into(),
+        })
     }
 }

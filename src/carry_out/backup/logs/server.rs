@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::api::transfer::{TransferError, find_reported_value, receive_file};
+use crate::api::transfer::{FileTransferError, TransferError, find_reported_value, receive_file};
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::SEND_SCRIPT;
-use crate::carry_out::in_pod;
-use crate::model::fact::Why;
+use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::model::log_event::creation_time;
 use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs};
 
@@ -22,6 +21,17 @@ const BINLOG_SCRIPT: &str = include_str!("binlog.sh");
 
 /// The time limit for listing the logs; there may be thousands.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Why the binary logs of a server cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ServerBinlogError {
+    #[error(transparent)]
+    Listing(#[from] PodScriptError),
+    #[error("their list is incomplete")]
+    IncompleteListing,
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
+}
 
 pub(super) struct BinlogServer<'a> {
     pub api: &'a Api,
@@ -42,9 +52,9 @@ impl BinlogServer<'_> {
         let script = in_pod::build_sql_script(self.api, &settings, &[BINLOG_SCRIPT], "list_logs");
         let output =
             in_pod::run_script_for_text(self.api, &self.pod, &script, LISTING_TIMEOUT).await;
-        let output = output.map_err(|why| self.server_error(why))?;
+        let output = output.map_err(|error| self.server_error(error.into()))?;
         parse_listing(&output)
-            .ok_or_else(|| self.server_error(Why::Failed("their list is incomplete".to_owned())))
+            .ok_or_else(|| self.server_error(ServerBinlogError::IncompleteListing))
     }
 
     /// Copies a log, up to the size that was listed, to the local gzip file `destination`.
@@ -103,15 +113,15 @@ impl BinlogServer<'_> {
         .await
         {
             Ok(_) => Ok(()),
-            Err(TransferError::Local(error)) => Err(error.into()),
-            Err(TransferError::Remote(why)) => Err(self.server_error(why)),
+            Err(FileTransferError::Local(error)) => Err(error.into()),
+            Err(FileTransferError::Remote(error)) => Err(self.server_error(error.into())),
         }
     }
 
-    fn server_error(&self, why: Why) -> BinlogError {
+    fn server_error(&self, source: ServerBinlogError) -> BinlogError {
         BinlogError::UnreadableOnServer {
             pod: self.pod.name.clone(),
-            why,
+            source,
         }
     }
 }

@@ -183,7 +183,7 @@ async fn read_stored_program(
         .filter_map(|setting| Some((setting.to_owned(), row.get(setting)?.clone()?)));
     let is_broken_view = key.kind == ObjectKind::View
         && match session.execute(&format!("SHOW FIELDS FROM {name}")).await {
-            Err(ChangeFailure::Rejected(_)) => true,
+            Err(ChangeFailure::SqlError { .. }) => true,
             other => other.map(|()| false)?,
         };
 

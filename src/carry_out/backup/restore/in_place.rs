@@ -24,7 +24,6 @@ use crate::model::backup::BackupFileInfo;
 use crate::model::database_name::is_database_name;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::{DumpReadOptions, quote_name};
-use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
@@ -79,10 +78,9 @@ impl StepExecutor<'_> {
             .iter()
             .map(|database| database.name.clone())
             .collect();
-        let to_denied = |why: Why| ChangeFailure::Rejected(why.to_string());
         existing.events = read_enabled_events(self.api, snapshot).await;
-        let mut task =
-            BackupTask::for_member(self.api, snapshot, ordinal, self.clock).map_err(to_denied)?;
+        let mut task = BackupTask::for_member(self.api, snapshot, ordinal, self.clock)
+            .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
         task.contents = existing;
         task.contents.is_replaced_data = true;
         task.options.is_write_free = true;
@@ -90,7 +88,7 @@ impl StepExecutor<'_> {
         let backup = task
             .create_local_file(Path::new(file), |_| {})
             .await
-            .map_err(to_denied)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         Ok(SavedDatabases {
             dump: Some(backup.file),
             databases: names,

@@ -16,7 +16,6 @@ use crate::decide::restore::saved::{SAVED_DUMP_HEADER, SavedDumpTranslator};
 use crate::decide::restore::swap::SwapRecord;
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
-use crate::model::fact::Why;
 
 use super::session::RestoreSession;
 use super::{Restorer, run_in_thread};
@@ -75,10 +74,10 @@ impl Restorer<'_> {
             Ok(_) => Ok(RestoreStepResult::Done(vec![format!(
                 "The restored tables, with what clients wrote to them after the swap, are in {file}."
             )])),
-            Err(ChangeFailure::Rejected(why)) => {
+            Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. })) => {
                 let mut remarks = self.revert_settings(session).await?;
                 remarks.push(format!(
-                    "The restored tables could not be saved: {why}. They are in the databases {}_new*, with what clients wrote to them \
+                    "The restored tables could not be saved: {error}. They are in the databases {}_new*, with what clients wrote to them \
                      after the swap. Drop the databases {0}* when you do not need them.",
                     self.job.scope.control_database
                 ));
@@ -97,9 +96,8 @@ impl Restorer<'_> {
         records: Vec<SwapRecord>,
         file: &str,
     ) -> Result<Vec<String>, ChangeFailure> {
-        let to_denied = |why: Why| ChangeFailure::Rejected(why.to_string());
         let mut task = BackupTask::for_member(self.api, self.snapshot, self.ordinal, self.clock)
-            .map_err(to_denied)?;
+            .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
         // These tables match no position of the binary log.
         task.has_binlog = false;
         task.galera_position = None;
@@ -122,7 +120,7 @@ impl Restorer<'_> {
         let mut backup: BackupDescription = task
             .create_local_file(Path::new(&scratch_file), |_| {})
             .await
-            .map_err(to_denied)?;
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         let saved = SavedDumpTranslator::new(self.job.scope.clone(), records);
         let from = scratch_file.clone();

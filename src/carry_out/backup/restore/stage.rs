@@ -195,7 +195,7 @@ impl Restorer<'_> {
                     names.join(", ")
                 );
                 match session.execute(&insert).await {
-                    Err(ChangeFailure::Rejected(error)) => {
+                    Err(error @ ChangeFailure::SqlError { .. }) => {
                         remarks.push(format!(
                             "The rows of mysql.{table} were not restored: {error}."
                         ));

@@ -418,13 +418,19 @@ impl Restorer<'_> {
         session: &mut RestoreSession,
         inventory: &DumpInventory,
     ) -> Result<Vec<String>, ChangeFailure> {
-        const ACCOUNT_EXISTS_ERROR: &str = "1396 ";
+        /// The error code for an account that exists already.
+        const ER_CANNOT_USER: u32 = 1396;
 
         let mut errors = BTreeMap::new();
         for (account, statement) in account_statements(self.job, inventory) {
             match session.execute(&statement).await {
-                Err(ChangeFailure::Rejected(error)) if error.starts_with(ACCOUNT_EXISTS_ERROR) => {}
-                Err(ChangeFailure::Rejected(error)) => drop(errors.entry(account).or_insert(error)),
+                Err(ChangeFailure::SqlError {
+                    code: ER_CANNOT_USER,
+                    ..
+                }) => {}
+                Err(error @ ChangeFailure::SqlError { .. }) => {
+                    errors.entry(account).or_insert(error);
+                }
                 other => other?,
             }
         }

@@ -2,8 +2,15 @@
 
 use std::io;
 
+use crate::api::permission::MayBeForbidden;
+use crate::api::transfer::TransferError;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::in_pod::PodScriptError;
+use crate::carry_out::relay::RelayError;
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
+
+use super::snapshot::VolumeSnapshotError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -23,9 +30,24 @@ pub enum StorageError {
     /// Writing to the destination of a read has failed; the storage itself has not.
     #[error("the copy cannot be written: {0}")]
     Destination(#[source] io::Error),
-    /// A helper pod or the API server has failed.
+    #[error(transparent)]
+    Request(#[from] ChangeFailure),
+    #[error(transparent)]
+    Script(#[from] PodScriptError),
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
+    #[error(transparent)]
+    Relay(#[from] RelayError),
+    #[error(transparent)]
+    VolumeSnapshot(#[from] VolumeSnapshotError),
+    /// The script that receives a file ended without an error, before all of it was sent.
+    #[error("{pod} has ended early")]
+    ReceiverEndedEarly { pod: String },
+    #[error("the checksum of {path} is unknown")]
+    ChecksumUnknown { path: String },
+    /// The Jobs of a backup of mariadb-operator could not be listed.
     #[error("{0}")]
-    Cluster(Why),
+    RunsUnknown(Why),
     #[error("the object store says: {0}")]
     Rejected(String),
     #[error("the object store cannot be reached: {0}")]
@@ -68,17 +90,15 @@ impl StorageError {
     }
 }
 
-impl From<Why> for StorageError {
-    fn from(why: Why) -> Self {
-        Self::Cluster(why)
-    }
-}
-
-impl From<StorageError> for Why {
-    fn from(error: StorageError) -> Self {
-        match error {
-            StorageError::Cluster(why) => why,
-            error => Self::Failed(error.to_string()),
+impl MayBeForbidden for StorageError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::Request(error) => error.missing_permission(),
+            Self::Transfer(error) => error.missing_permission(),
+            Self::Relay(error) => error.missing_permission(),
+            Self::VolumeSnapshot(error) => error.missing_permission(),
+            Self::RunsUnknown(why) => why.missing_permission(),
+            _ => None,
         }
     }
 }
@@ -87,7 +107,7 @@ impl From<StorageError> for Failure {
     fn from(error: StorageError) -> Self {
         let kind = match &error {
             StorageError::NotFound(_) => FailureKind::NotFound,
-            StorageError::Cluster(Why::Forbidden(_)) => FailureKind::Forbidden,
+            _ if error.missing_permission().is_some() => FailureKind::Forbidden,
             StorageError::InvalidSettings { .. } | StorageError::NotAFile(_) => FailureKind::Usage,
             _ => FailureKind::Other,
         };

@@ -12,7 +12,7 @@ use crate::decide::backup::operator_source::{
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::StoredBackupFile;
 use crate::model::backup::place::{BackupLocation, OperatorBackupName};
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::Fact;
 use crate::model::operator::{BackupRun, OperatorApiGroup};
 
 use super::StorageError;
@@ -53,7 +53,7 @@ impl<'a> OperatorBackupStorage<'a> {
                 Err(ChangeFailure::NotFound) => {}
                 // A role for the current operator need not cover its other API groups.
                 Err(ChangeFailure::Forbidden(_)) if group != OperatorApiGroup::MariaDb => {}
-                Err(denied) => return Err(StorageError::Cluster(denied.into()).into()),
+                Err(denied) => return Err(StorageError::Request(denied).into()),
             }
         }
 
@@ -99,7 +99,7 @@ impl<'a> OperatorBackupStorage<'a> {
             list_backup_runs(self.api, NamespaceScope::Namespace(self.api.namespace())).await;
         let jobs = jobs
             .known()
-            .map_err(|why| StorageError::Cluster(Why::clone(why)))?;
+            .map_err(|why| StorageError::RunsUnknown(why.clone()))?;
         let own_runs = jobs
             .values()
             .flatten()

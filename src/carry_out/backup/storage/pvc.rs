@@ -8,13 +8,12 @@ use futures::future::{LocalBoxFuture, join};
 use jiff::Timestamp;
 
 use crate::api::transfer::chunks::{self, ChunkWriter};
-use crate::api::transfer::{TransferError, find_reported_value, receive_file};
+use crate::api::transfer::{FileTransferError, find_reported_value, receive_file};
 use crate::api::{Api, PodRef};
-use crate::carry_out::in_pod;
-use crate::carry_out::relay::run_receiving_script;
+use crate::carry_out::in_pod::{self, PodScriptError};
+use crate::carry_out::relay::{MissingPodIp, RelayError, run_receiving_script};
 use crate::decide::helper::{BACKUPS_MOUNT_PATH, HELPER_CONTAINER, HelperKind};
 use crate::model::backup::{BackupDescription, StoredBackupFile, parse_description_json};
-use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 
 use super::{FileChecksum, FileWriter, Storage, StorageError, description_json, parse_description};
@@ -39,10 +38,10 @@ pub struct PvcStorage<'a> {
 impl<'a> PvcStorage<'a> {
     /// # Errors
     /// If the pod has no IP address.
-    pub fn new(api: &'a Api, pod: Pod) -> Result<Self, Why> {
-        let ip = pod
-            .ip
-            .ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
+    pub fn new(api: &'a Api, pod: Pod) -> Result<Self, MissingPodIp> {
+        let ip = pod.ip.ok_or_else(|| MissingPodIp {
+            pod: pod.name.clone(),
+        })?;
         let pod = PodRef {
             namespace: api.namespace().to_owned(),
             name: pod.name,
@@ -75,14 +74,6 @@ impl<'a> PvcStorage<'a> {
         }
     }
 
-    /// Verifies the checksum of a backup, and returns its description.
-    ///
-    /// # Errors
-    /// If the backup does not exist, or is damaged.
-    pub async fn verified_description(&self, path: &str) -> Result<BackupDescription, Why> {
-        Ok(self.verify_backup(path, &mut |_| {}).await?)
-    }
-
     /// Returns the script that receives `path` in a relay. The file stays partial until
     /// [`Self::commit_backup`].
     pub(in crate::carry_out) fn receiving_script(path: &str) -> String {
@@ -108,7 +99,7 @@ impl<'a> PvcStorage<'a> {
         &self,
         path: &str,
         backup: &BackupDescription,
-    ) -> Result<(), Why> {
+    ) -> Result<(), PodScriptError> {
         let text = description_json(backup);
         let script =
             build_pvc_script(&[("file", path), ("size", &text.len().to_string())], "keep") + &text;
@@ -126,7 +117,7 @@ impl<'a> PvcStorage<'a> {
         &self,
         settings: &[(&str, &str)],
         function: &str,
-    ) -> Result<String, Why> {
+    ) -> Result<String, PodScriptError> {
         in_pod::run_script_for_text(
             self.api,
             &self.pod,
@@ -137,7 +128,7 @@ impl<'a> PvcStorage<'a> {
     }
 
     /// Runs a shell function whose duration depends on the size of the file.
-    async fn run_long_command(&self, path: &str, function: &str) -> Result<String, Why> {
+    async fn run_long_command(&self, path: &str, function: &str) -> Result<String, PodScriptError> {
         let script = build_pvc_script(&[("file", path)], function);
         in_pod::run_script_for_text(
             self.api,
@@ -221,8 +212,8 @@ impl Storage for PvcStorage<'_> {
                 size: received.size,
                 sha256: received.sha256,
             }),
-            Err(TransferError::Local(error)) => Err(StorageError::Destination(error)),
-            Err(TransferError::Remote(why)) => Err(why.into()),
+            Err(FileTransferError::Local(error)) => Err(StorageError::Destination(error)),
+            Err(FileTransferError::Remote(error)) => Err(error.into()),
         }
     }
 
@@ -233,8 +224,10 @@ impl Storage for PvcStorage<'_> {
         _progress: &mut dyn FnMut(u64),
     ) -> Result<FileChecksum, StorageError> {
         let output = self.run_long_command(path, "sum").await?;
-        let (size, sha256) = parse_size_and_checksum(&output)
-            .ok_or_else(|| Why::Failed(format!("the checksum of {path} is unknown")))?;
+        let (size, sha256) =
+            parse_size_and_checksum(&output).ok_or_else(|| StorageError::ChecksumUnknown {
+                path: path.to_owned(),
+            })?;
         Ok(FileChecksum { size, sha256 })
     }
 
@@ -277,19 +270,20 @@ struct PvcFileWriter<'a> {
     chunks: ChunkWriter,
     /// The receiving script in the pod. This future advances only while a method of the writer
     /// runs.
-    receiver: LocalBoxFuture<'a, Result<String, Why>>,
+    receiver: LocalBoxFuture<'a, Result<String, RelayError>>,
 }
 
 #[async_trait(?Send)]
 impl FileWriter for PvcFileWriter<'_> {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
-        let why = tokio::select! {
+        tokio::select! {
             biased;
-            ended = &mut self.receiver => ended.err(),
+            ended = &mut self.receiver => ended?,
             written = self.chunks.write(bytes) => return written.map_err(StorageError::Destination),
         };
-        let ended_early = || Why::Failed(format!("{} has ended early", self.storage.pod.name));
-        Err(why.unwrap_or_else(ended_early).into())
+        Err(StorageError::ReceiverEndedEarly {
+            pod: self.storage.pod.name.clone(),
+        })
     }
 
     /// Finishes the file. The script verifies its size and checksum against those that were sent.

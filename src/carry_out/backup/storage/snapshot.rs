@@ -10,18 +10,18 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::Api;
+use crate::api::permission::MayBeForbidden;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, apply_merge_patch, create_object, delete_object, read_all_objects,
     read_object,
 };
 use crate::carry_out::backup::{BackupTask, TransferredBackup, now_in_whole_seconds};
-use crate::carry_out::in_pod;
+use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, StoredBackupFile,
     parse_description_json,
 };
-use crate::model::fact::Why;
 use crate::model::journal_summary::JOURNAL_LABEL;
 use crate::model::position::GaleraPosition;
 use crate::model::quantity::Quantity;
@@ -54,6 +54,37 @@ const POSITION_QUERY: &str = "SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos
                         information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED')";
 /// Flushes the data directory to disk, because a snapshot misses what is only in the node's memory.
 const SYNC_COMMAND: &str = "sync -f \"$datadir\" && echo \"$done\"";
+
+/// Why a VolumeSnapshot was not made, or none can be listed.
+#[derive(Debug, thiserror::Error)]
+pub enum VolumeSnapshotError {
+    #[error(transparent)]
+    Request(#[from] ChangeFailure),
+    #[error(transparent)]
+    Sync(#[from] PodScriptError),
+    #[error(
+        "this Kubernetes has no VolumeSnapshots: they require a CSI driver and the snapshot controller"
+    )]
+    NotSupported,
+    #[error("commits on {pod} could not be blocked: {source}")]
+    CommitsNotBlocked { pod: String, source: ChangeFailure },
+    #[error("{pod} did not report its position")]
+    PositionUnknown { pod: String },
+    #[error("the storage has not taken the snapshot within {} s", COMMIT_BLOCK_TIMEOUT.as_secs())]
+    TimedOut,
+    /// The snapshot controller or the API server keeps reporting this error.
+    #[error("{0}")]
+    Persistent(String),
+}
+
+impl MayBeForbidden for VolumeSnapshotError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::Request(error) => error.missing_permission(),
+            _ => None,
+        }
+    }
+}
 
 /// A VolumeSnapshot that is being made.
 pub struct PendingVolumeSnapshot<'a> {
@@ -91,7 +122,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
         claim: &str,
         datadir: &str,
         mut report_progress: impl FnMut(&str),
-    ) -> Result<BackupDescription, Why> {
+    ) -> Result<BackupDescription, VolumeSnapshotError> {
         self.create_object(claim, true).await?;
         let omissions = task.unreplicated_row_notes().await;
 
@@ -120,18 +151,12 @@ impl<'a> PendingVolumeSnapshot<'a> {
 
             // This fails unless the session has held the lock all the time.
             connection.execute("BACKUP STAGE END").await?;
-            Ok::<_, Why>(backup)
+            Ok::<_, VolumeSnapshotError>(backup)
         };
         let backup = timeout(COMMIT_BLOCK_TIMEOUT, locked).await;
         connection.close();
 
-        let timeout_error = |_| {
-            Why::Failed(format!(
-                "the storage has not taken the snapshot within {} s",
-                COMMIT_BLOCK_TIMEOUT.as_secs()
-            ))
-        };
-        let backup = backup.map_err(timeout_error)??;
+        let backup = backup.map_err(|_| VolumeSnapshotError::TimedOut)??;
 
         report_progress(&format!(
             "the snapshot is taken, and {} commits again; waiting until it is ready to use",
@@ -148,7 +173,11 @@ impl<'a> PendingVolumeSnapshot<'a> {
     }
 
     /// Creates the VolumeSnapshot, and returns its uid.
-    async fn create_object(&self, claim: &str, dry_run: bool) -> Result<Option<String>, Why> {
+    async fn create_object(
+        &self,
+        claim: &str,
+        dry_run: bool,
+    ) -> Result<Option<String>, VolumeSnapshotError> {
         let mut object = json!({
             "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshot",
             "metadata": {"name": self.name, "labels": {JOURNAL_LABEL.0: JOURNAL_LABEL.1}, "annotations": {DESCRIPTION_ANNOTATION: "incomplete"}},
@@ -181,7 +210,10 @@ impl<'a> PendingVolumeSnapshot<'a> {
         .await
     }
 
-    async fn wait_until_ready(&self, mut report_progress: impl FnMut(&str)) -> Result<Value, Why> {
+    async fn wait_until_ready(
+        &self,
+        mut report_progress: impl FnMut(&str),
+    ) -> Result<Value, VolumeSnapshotError> {
         let mut errors = PersistentErrorDetector::new(ERROR_TIMEOUT_AFTER_UNLOCK);
         loop {
             let error = match self.read_object().await {
@@ -207,7 +239,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
         &self,
         mut backup: BackupDescription,
         report_progress: impl FnMut(&str),
-    ) -> Result<BackupDescription, Why> {
+    ) -> Result<BackupDescription, VolumeSnapshotError> {
         let object = self.wait_until_ready(report_progress).await?;
         backup.file.size_bytes = restore_size_bytes(&object);
 
@@ -260,7 +292,7 @@ impl PersistentErrorDetector {
     }
 
     /// Fails once there has been an error at every check for longer than the limit.
-    fn record_check(&mut self, error: Option<String>) -> Result<(), Why> {
+    fn record_check(&mut self, error: Option<String>) -> Result<(), VolumeSnapshotError> {
         let Some(error) = error else {
             self.failing_since = None;
             return Ok(());
@@ -272,7 +304,7 @@ impl PersistentErrorDetector {
             .iter()
             .any(|words| error.to_lowercase().contains(words));
         if lacks_class || since.elapsed() > self.limit {
-            return Err(Why::Failed(error));
+            return Err(VolumeSnapshotError::Persistent(error));
         }
         Ok(())
     }
@@ -290,15 +322,12 @@ fn reported_error(object: &Value) -> Option<String> {
 async fn block_commits(
     task: &BackupTask<'_>,
     connection: &mut SqlConnection,
-) -> Result<BackupDescription, Why> {
+) -> Result<BackupDescription, VolumeSnapshotError> {
     let started_at = now_in_whole_seconds(task.clock);
     for statement in [SESSION_TIMEOUTS_SQL].into_iter().chain(BLOCK_COMMITS_SQL) {
-        let lock_error = |denied| {
-            Why::Failed(format!(
-                "commits on {} could not be blocked: {}",
-                task.pod.name,
-                Why::from(denied)
-            ))
+        let lock_error = |source| VolumeSnapshotError::CommitsNotBlocked {
+            pod: task.pod.name.clone(),
+            source,
         };
         connection.execute(statement).await.map_err(lock_error)?;
     }
@@ -307,10 +336,9 @@ async fn block_commits(
     let Some([Some(server_time), current_gtid, binlog_gtid, seqno]) =
         rows.first().map(Vec::as_slice)
     else {
-        return Err(Why::Failed(format!(
-            "{} did not report its position",
-            task.pod.name
-        )));
+        return Err(VolumeSnapshotError::PositionUnknown {
+            pod: task.pod.name.clone(),
+        });
     };
 
     let gtid = if task.galera_position.is_some() {
@@ -346,11 +374,9 @@ async fn block_commits(
     })
 }
 
-fn explain_missing_snapshot_api(denied: ChangeFailure) -> Why {
+fn explain_missing_snapshot_api(denied: ChangeFailure) -> VolumeSnapshotError {
     match denied {
-        ChangeFailure::NotFound => Why::Failed(
-            "this Kubernetes has no VolumeSnapshots: they require a CSI driver and the snapshot controller".to_owned(),
-        ),
+        ChangeFailure::NotFound => VolumeSnapshotError::NotSupported,
         denied => denied.into(),
     }
 }
@@ -400,7 +426,7 @@ impl<'a> SnapshotStorage<'a> {
         Self { api }
     }
 
-    async fn find_object(&self, name: &str) -> Result<Option<Value>, Why> {
+    async fn find_object(&self, name: &str) -> Result<Option<Value>, ChangeFailure> {
         match read_object(
             self.api,
             ResourceKind::VolumeSnapshots,
@@ -410,7 +436,7 @@ impl<'a> SnapshotStorage<'a> {
         .await
         {
             Err(ChangeFailure::NotFound) => Ok(None),
-            object => Ok(Some(object?)),
+            object => object.map(Some),
         }
     }
 }
@@ -496,7 +522,7 @@ impl Storage for SnapshotStorage<'_> {
         .await
         {
             Ok(()) | Err(ChangeFailure::NotFound) => Ok(()),
-            Err(denied) => Err(Why::from(denied).into()),
+            Err(denied) => Err(denied.into()),
         }
     }
 

@@ -26,7 +26,6 @@ use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupFileInfo};
 use crate::model::dump::DumpReadOptions;
 use crate::model::dump::inventory::DumpInventory;
-use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
@@ -357,11 +356,10 @@ impl LogicalRestorePreparation<'_> {
         let survey = survey_cluster(&site.api, snapshot, server, &names)
             .await
             .map_err(|denied| {
-                let why = Why::from(denied);
                 Failure::new(
                     FailureKind::Unobserved,
                     format!(
-                        "the databases of {} cannot be listed: {why}",
+                        "the databases of {} cannot be listed: {denied}",
                         snapshot.pod_name(server)
                     ),
                 )

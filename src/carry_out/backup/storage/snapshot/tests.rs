@@ -5,7 +5,7 @@ async fn only_a_persistent_error_ends_the_wait() {
     let throttled = || Some("rpc error: request limit exceeded".to_owned());
     let mut errors = PersistentErrorDetector::new(ERROR_TIMEOUT_AFTER_UNLOCK);
     for error in [throttled(), None, throttled(), throttled()] {
-        assert_eq!(errors.record_check(error), Ok(()));
+        assert!(errors.record_check(error).is_ok());
         sleep(ERROR_TIMEOUT_AFTER_UNLOCK * 2 / 3).await;
     }
     assert!(errors.record_check(throttled()).is_err());

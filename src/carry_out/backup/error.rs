@@ -1,0 +1,60 @@
+//! The failures of making a backup.
+
+use crate::api::permission::MayBeForbidden;
+use crate::api::transfer::TransferError;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::in_pod::PodScriptError;
+use crate::carry_out::relay::{MissingPodIp, RelayError};
+use crate::failure::Failure;
+use crate::model::backup::format::UnsupportedFormat;
+
+use super::storage::StorageError;
+
+/// Why a backup was not written to a file or a stream.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupCreationError {
+    #[error(transparent)]
+    Format(#[from] UnsupportedFormat),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Request(#[from] ChangeFailure),
+    #[error(transparent)]
+    Script(#[from] PodScriptError),
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
+    #[error(transparent)]
+    MissingIp(#[from] MissingPodIp),
+    #[error(transparent)]
+    Relay(#[from] RelayError),
+    #[error("not everything has arrived on the volume")]
+    Incomplete,
+    #[error("the compression of the backup is unknown")]
+    CompressionUnknown,
+    #[error("{name} is complete, but has no description: {source}")]
+    DescriptionNotWritten {
+        name: String,
+        source: Box<StorageError>,
+    },
+}
+
+impl MayBeForbidden for BackupCreationError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::Storage(error) => error.missing_permission(),
+            Self::Request(error) => error.missing_permission(),
+            Self::Transfer(error) => error.missing_permission(),
+            Self::Relay(error) => error.missing_permission(),
+            _ => None,
+        }
+    }
+}
+
+impl From<BackupCreationError> for Failure {
+    fn from(error: BackupCreationError) -> Self {
+        match error {
+            BackupCreationError::Storage(error) => error.into(),
+            other => other.to_failure(),
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The failures of the work that a physical restore does in helper pods.
+
+use crate::api::permission::MayBeForbidden;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::backup::logs::ReplayError;
+use crate::carry_out::backup::storage::StorageError;
+use crate::carry_out::backup::temporary_server::TemporaryServerError;
+use crate::carry_out::helper::HelperPodError;
+use crate::carry_out::in_pod::PodScriptError;
+use crate::carry_out::relay::{MissingPodIp, RelayError};
+use crate::decide::helper::HelperLogError;
+
+/// Why a helper pod did not stage, archive or replace the data.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RestoreHelperError {
+    #[error(transparent)]
+    HelperPod(#[from] HelperPodError),
+    #[error(transparent)]
+    Request(#[from] ChangeFailure),
+    #[error(transparent)]
+    Script(#[from] PodScriptError),
+    #[error(transparent)]
+    MissingIp(#[from] MissingPodIp),
+    #[error(transparent)]
+    Relay(#[from] RelayError),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    TemporaryServer(#[from] TemporaryServerError),
+    #[error(transparent)]
+    Replay(#[from] ReplayError),
+    #[error("{place} was replaced since the restore began")]
+    BackupReplaced { place: String },
+    #[error("the checksum of the archive is unknown")]
+    ArchiveChecksumUnknown,
+    /// The script that archives the data did not report the version of the server.
+    #[error(transparent)]
+    ServerVersionUnknown(HelperLogError),
+    #[error("another client changed the StatefulSet")]
+    StatefulSetChanged,
+}
+
+impl MayBeForbidden for RestoreHelperError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::HelperPod(error) => error.missing_permission(),
+            Self::Request(error) => error.missing_permission(),
+            Self::Relay(error) => error.missing_permission(),
+            Self::Storage(error) => error.missing_permission(),
+            Self::TemporaryServer(error) => error.missing_permission(),
+            Self::Replay(error) => error.missing_permission(),
+            _ => None,
+        }
+    }
+}
+
+impl From<RestoreHelperError> for ChangeFailure {
+    fn from(error: RestoreHelperError) -> Self {
+        match error.missing_permission() {
+            Some(permission) => Self::Forbidden(permission.to_owned()),
+            None => Self::Rejected(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The failures of helper pods.
+
+use std::time::Duration;
+
+use crate::api::permission::MayBeForbidden;
+use crate::api::writes::ChangeFailure;
+use crate::decide::helper::HelperLogError;
+use crate::failure::Failure;
+use crate::model::fact::Why;
+
+/// Why a helper pod could not be used, or did not confirm its work.
+#[derive(Debug, thiserror::Error)]
+pub enum HelperPodError {
+    /// A request for its Job has failed.
+    #[error(transparent)]
+    Request(#[from] ChangeFailure),
+    /// Its Job may have been created, so the pod may run.
+    #[error(
+        "it is unknown whether its helper pod {job} was created ({reason}); it ends by itself within {} s",
+        .lifetime.as_secs()
+    )]
+    MayHaveBeenCreated {
+        job: String,
+        reason: String,
+        lifetime: Duration,
+    },
+    #[error("there is a Job {job} that is not a helper of this StatefulSet")]
+    ForeignJob { job: String },
+    #[error(
+        "a helper pod of another command is running (Job {job}, since {since}); it ends by itself within {} s",
+        .lifetime.as_secs()
+    )]
+    EarlierJobRunning {
+        job: String,
+        since: String,
+        lifetime: Duration,
+    },
+    #[error("the response of the API server contains no uid of the ended Job {job}")]
+    EarlierJobWithoutUid { job: String },
+    #[error("the ended Job {job} could not be deleted")]
+    EarlierJobNotDeleted { job: String },
+    #[error(transparent)]
+    PodsNotListed(Failure),
+    /// `init_log` describes the log of an init container that blocks the pod, or is empty.
+    #[error("its helper pod does not start: {reason}{init_log}")]
+    CannotStart { reason: String, init_log: String },
+    #[error("its helper pod did not start within {} s: {reason}{init_log}", .limit.as_secs())]
+    StartTimedOut {
+        limit: Duration,
+        reason: String,
+        init_log: String,
+    },
+    #[error("its helper pod ended before it could be used")]
+    EndedEarly,
+    #[error("its helper pod did not finish within {} s", .limit.as_secs())]
+    FinishTimedOut { limit: Duration },
+    #[error("its helper pod was deleted")]
+    Deleted,
+    /// The pod has run, but its result is unknown.
+    #[error("{0}")]
+    LogUnknown(Why),
+    /// The log of the pod does not confirm that the state file was written.
+    #[error(transparent)]
+    WriteNotConfirmed(HelperLogError),
+}
+
+impl MayBeForbidden for HelperPodError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::Request(failure) => failure.missing_permission(),
+            Self::LogUnknown(why) => why.missing_permission(),
+            _ => None,
+        }
+    }
+}
+
+/// For a helper pod that was started to read a fact.
+impl From<HelperPodError> for Why {
+    fn from(error: HelperPodError) -> Self {
+        match error {
+            HelperPodError::Request(failure) => failure.into(),
+            HelperPodError::LogUnknown(why) => why,
+            other => Self::Failed(other.to_string()),
+        }
+    }
+}
