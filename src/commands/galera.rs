@@ -3,10 +3,8 @@
 use crate::api::connect::connect;
 use crate::carry_out::grastate::{self, GrastateOptions};
 use crate::carry_out::helper::HelperRunner;
-use crate::carry_out::{Consent, RunMode};
 use crate::cli::CommandLine;
 use crate::cli::galera::GrastateArgs;
-use crate::cli::write::DryRun;
 use crate::decide::grastate_report::GrastateReport;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
@@ -15,10 +13,11 @@ use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::grastate::{GrastateOutput, render_helper_plan};
 use crate::output::progress::WaitIndicator;
-use crate::output::prompt::{Confirmation, Prompter};
+use crate::output::prompt::Prompter;
 use crate::process::{Process, run_async, until_interrupted, with_time_limit};
 
 use super::cluster;
+use super::helper_consent::{ask_to_create_helpers, run_mode};
 
 /// Runs `galera grastate`: shows the state files, and which member can be bootstrapped.
 pub fn run_grastate(
@@ -28,7 +27,7 @@ pub fn run_grastate(
     printer: &mut Printer,
 ) -> Exit {
     let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
-    let mut asker = Prompter::new(process);
+    let mut prompter = Prompter::new(process);
     let waiting = WaitIndicator::new(process.terminal, "reading the data directories");
 
     let work = async {
@@ -42,17 +41,9 @@ pub fn run_grastate(
         let confirm_helpers = async |planned: &[Helper]| {
             waiting.hide();
             printer.print_to_stderr(|out| render_helper_plan(&target, planned, out));
-            let answer = if args.write.yes {
-                Confirmation::Yes
-            } else {
-                asker.confirm("Create these helper pods?", printer).await
-            };
+            let consent = ask_to_create_helpers(&mut prompter, printer, args.write.yes).await;
             waiting.unhide();
-            match answer {
-                Confirmation::Yes => Consent::Given,
-                Confirmation::No => Consent::Declined,
-                Confirmation::NoTerminal => Consent::NoTerminal,
-            }
+            consent
         };
 
         let depth = ObserveOptions {
@@ -101,14 +92,6 @@ pub fn run_grastate(
 
 const STATE_AFTER_TIMEOUT: &str =
     "data directories were changed only by the recovery that you confirmed";
-
-const fn run_mode(dry_run: DryRun) -> RunMode {
-    match dry_run {
-        DryRun::None => RunMode::Execute,
-        DryRun::Client => RunMode::ClientDryRun,
-        DryRun::Server => RunMode::ServerDryRun,
-    }
-}
 
 /// Combines the report with the helper pods that could not be removed. A failure names them in its
 /// message.

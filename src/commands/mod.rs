@@ -8,6 +8,7 @@ pub mod complete;
 pub mod completion;
 pub mod explain;
 pub mod galera;
+mod helper_consent;
 pub mod missing_password;
 pub mod operation;
 pub mod pvc;

@@ -5,19 +5,19 @@ use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::volumes::list;
-use crate::carry_out::{Consent, RunMode};
 use crate::cli::CommandLine;
 use crate::cli::pvc::PvcListArgs;
-use crate::cli::write::DryRun;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::observe::ObserveOptions;
 use crate::output::Printer;
 use crate::output::progress::WaitIndicator;
-use crate::output::prompt::{Confirmation, Prompter};
+use crate::output::prompt::Prompter;
 use crate::output::volumes::{VolumeList, render_helper_plan};
 use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+
+use super::helper_consent::{ask_to_create_helpers, run_mode};
 
 pub fn run_pvc_list(
     request: &CommandLine,
@@ -25,7 +25,7 @@ pub fn run_pvc_list(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let mut asker = Prompter::new(process);
+    let mut prompter = Prompter::new(process);
     let waiting = WaitIndicator::new(process.terminal, "reading volumes");
     let depth = ObserveOptions {
         should_exec: true,
@@ -36,17 +36,9 @@ pub fn run_pvc_list(
     let mut confirm_helpers = async |target: &Target, planned: &[Helper]| {
         waiting.hide();
         printer.print_to_stderr(|out| render_helper_plan(target, planned, out));
-        let answer = if args.write.yes {
-            Confirmation::Yes
-        } else {
-            asker.confirm("Create these helper pods?", printer).await
-        };
+        let consent = ask_to_create_helpers(&mut prompter, printer, args.write.yes).await;
         waiting.unhide();
-        match answer {
-            Confirmation::Yes => Consent::Given,
-            Confirmation::No => Consent::Declined,
-            Confirmation::NoTerminal => Consent::NoTerminal,
-        }
+        consent
     };
 
     let work = async {
@@ -98,14 +90,6 @@ pub fn run_pvc_list(
             printer.print_result(&VolumeList::new(&found, remaining_helpers))
         }
         Err(failure) => printer.print_failure(&failure),
-    }
-}
-
-const fn run_mode(dry_run: DryRun) -> RunMode {
-    match dry_run {
-        DryRun::None => RunMode::Execute,
-        DryRun::Client => RunMode::ClientDryRun,
-        DryRun::Server => RunMode::ServerDryRun,
     }
 }
 

@@ -44,3 +44,11 @@ fn now_in_whole_seconds(clock: Clock) -> Timestamp {
     let now = clock.now();
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }
+
+/// Runs work that may take minutes on its own thread, so that the heartbeat and Ctrl-C keep
+/// working.
+async fn run_in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || sender.send(work()));
+    receiver.await.expect("the thread sends its result")
+}

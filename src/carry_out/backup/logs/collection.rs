@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use tempfile::TempDir;
 
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::run_in_thread;
 use crate::decide::backup::logs::history::{BinlogCandidate, TransactionHistory};
 use crate::decide::backup::logs::scope::BackupScope;
 use crate::decide::backup::logs::{BinlogSource, ReplayBase, RestorableRange};
@@ -17,7 +18,7 @@ use crate::model::snapshot::Snapshot;
 use super::follow::{ChangeFile, follow_logs};
 use super::reader::{BinlogFileError, summarize_log};
 use super::server::BinlogServer;
-use super::{BinlogError, StoredBinlogs, run_in_thread};
+use super::{BinlogError, StoredBinlogs};
 
 pub struct BinlogCollection {
     temp_dir: TempDir,

@@ -66,11 +66,3 @@ impl From<BinlogError> for Failure {
         }
     }
 }
-
-/// Runs `work` on its own thread, so that reading whole files does not block the handling of
-/// Ctrl-C.
-async fn run_in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    let (sender, result) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || drop(sender.send(work())));
-    result.await.expect("the thread sends its result")
-}

@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
 
+use crate::carry_out::backup::run_in_thread;
 use crate::model::log_event::{
     BINLOG_MAGIC, DamagedEvent, EVENT_HEADER_LENGTH, EventKind, LogEvent, event_length,
 };
 use crate::model::log_summary::LogSummary;
-
-use super::run_in_thread;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BinlogFileError {

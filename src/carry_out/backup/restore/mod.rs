@@ -32,6 +32,7 @@ use crate::process::Clock;
 
 use super::loader::{LoadError, load_statements};
 use super::reader::read_dump;
+use super::run_in_thread;
 use session::RestoreSession;
 
 /// How long replicas may take to apply the restored functions before their temporary setting is
@@ -343,12 +344,4 @@ async fn scan_unchanged_dump(
         );
     }
     Ok(inventory)
-}
-
-/// Runs work that may take minutes on its own thread, so that the heartbeat and Ctrl-C keep
-/// working.
-async fn run_in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    let (sender, receiver) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || sender.send(work()));
-    receiver.await.expect("the thread sends its result")
 }

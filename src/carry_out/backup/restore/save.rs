@@ -9,6 +9,7 @@ use crate::api::transfer::size_and_sha256;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::BackupTask;
 use crate::carry_out::backup::reader::read_dump;
+use crate::carry_out::backup::run_in_thread;
 use crate::carry_out::backup::storage::Storage as _;
 use crate::carry_out::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
@@ -17,8 +18,8 @@ use crate::decide::restore::swap::SwapRecord;
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
 
+use super::Restorer;
 use super::session::RestoreSession;
-use super::{Restorer, run_in_thread};
 
 impl Restorer<'_> {
     pub(super) async fn save_replaced_tables(

@@ -1,0 +1,31 @@
+//! What the commands share that read volumes through helper pods, after a confirmation.
+
+use crate::carry_out::{Consent, RunMode};
+use crate::cli::write::DryRun;
+use crate::output::Printer;
+use crate::output::prompt::{Confirmation, Prompter};
+
+/// Asks whether the helper pods that were just shown may be created. `--yes` answers for the user.
+pub(super) async fn ask_to_create_helpers(
+    prompter: &mut Prompter,
+    printer: &mut Printer,
+    has_yes_flag: bool,
+) -> Consent {
+    if has_yes_flag {
+        return Consent::Given;
+    }
+
+    match prompter.confirm("Create these helper pods?", printer).await {
+        Confirmation::Yes => Consent::Given,
+        Confirmation::No => Consent::Declined,
+        Confirmation::NoTerminal => Consent::NoTerminal,
+    }
+}
+
+pub(super) const fn run_mode(dry_run: DryRun) -> RunMode {
+    match dry_run {
+        DryRun::None => RunMode::Execute,
+        DryRun::Client => RunMode::ClientDryRun,
+        DryRun::Server => RunMode::ServerDryRun,
+    }
+}
