@@ -1,32 +1,24 @@
 //! Carries out one step. Every write tests that the object is still the one in the snapshot (safety
 //! E4).
 
-use std::collections::BTreeMap;
+mod bootstrap;
+mod spec_edits;
+mod state_files;
+mod trials;
+
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::api::permission::MayBeForbidden;
-use crate::api::writes::{
-    ChangeFailure, ObservedSpec, ResourceKind, create_object, delete_object, edit_spec, read_object,
-};
+use crate::api::writes::{ChangeFailure, ResourceKind, delete_object};
 use crate::api::{Api, PodRef};
-use crate::decide::helper::bootstrap_pod;
-use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::helper::server_option::ServerOption;
-use crate::decide::helper::{GrastateChange, Helper, HelperBuilder, HelperKind, TrialResult};
+use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::action_results::{ActionResults, ImageTestResult};
+use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::OriginalSpecForm;
-use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
-use crate::model::disk::{Disk, StateFile};
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
+use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
-use crate::model::operator::OperatorControls;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 use crate::process::Clock;
 
@@ -34,10 +26,9 @@ use super::drain::drain_connections;
 use super::helper::HelperRunner;
 use super::safe_to_bootstrap::clear_safe_to_bootstrap;
 use super::server::{
-    demote_server, execute_idempotent, make_writable, run_mariadb_upgrade, set_galera_weight,
-    set_semi_sync_timeout,
+    demote_server, make_writable, run_mariadb_upgrade, set_galera_weight, set_semi_sync_timeout,
 };
-use super::spec::{self, SpecEditResult};
+use bootstrap::BootstrapPodRequest;
 
 /// Carries out the actions of a plan against the cluster.
 pub struct StepExecutor<'a> {
@@ -55,10 +46,6 @@ pub struct StepExecutor<'a> {
     pub task: Option<Task>,
 }
 
-/// The state files that were read, and for the other members their pod name and the reason, as in
-/// [`ActionResults`].
-type StateFileResults = (BTreeMap<Ordinal, Disk>, BTreeMap<Ordinal, (String, Why)>);
-
 impl StepExecutor<'_> {
     /// Carries out `action` for the cluster in `snapshot`. Actions that only change the journal do
     /// nothing here.
@@ -73,38 +60,22 @@ impl StepExecutor<'_> {
         match action {
             Action::SetOrdinalRange { to, .. } => self.set_ordinal_range(set, *to, dry_run).await?,
             Action::SetWhenScaled { deletes_pvcs } => {
-                let value = json!(if *deletes_pvcs { "Delete" } else { "Retain" });
-                self.edit_stateful_set(
-                    set,
-                    |spec| {
-                        spec::set_field(
-                            spec,
-                            "persistentVolumeClaimRetentionPolicy/whenScaled",
-                            value,
-                        )
-                    },
-                    dry_run,
-                )
-                .await?;
+                self.set_when_scaled(set, *deletes_pvcs, dry_run).await?;
             }
             Action::ReadStateFiles { ordinals } => {
-                let (files, unread) = self.read_state_files(snapshot, ordinals, dry_run).await?;
-                if let Some((pod, why)) = unread.into_values().next() {
-                    return Err(ChangeFailure::Rejected(format!(
-                        "the files of {pod} could not be read: {why}"
-                    )));
-                }
+                let stopped_grastates = self
+                    .read_shutdown_states(snapshot, ordinals, dry_run)
+                    .await?;
                 return Ok(ActionResults {
-                    stopped_grastates: shutdown_states(set, &files)?,
+                    stopped_grastates,
                     ..ActionResults::default()
                 });
             }
             Action::ReadDataDirectories { ordinals } => {
-                let (data_directories, unreadable_directories) =
-                    self.read_state_files(snapshot, ordinals, dry_run).await?;
+                let state_files = self.read_state_files(snapshot, ordinals, dry_run).await?;
                 return Ok(ActionResults {
-                    data_directories,
-                    unreadable_directories,
+                    data_directories: state_files.read,
+                    unreadable_directories: state_files.unread,
                     ..ActionResults::default()
                 });
             }
@@ -236,7 +207,7 @@ impl StepExecutor<'_> {
                 self.unpark_pod(snapshot, *ordinal, dry_run).await?;
             }
             Action::SetOperatorSettings { to, .. } => {
-                self.apply_steering(snapshot, to, dry_run).await?;
+                self.set_operator_controls(snapshot, to, dry_run).await?;
             }
             Action::ClearSafeToBootstrap { ordinal, datadir } if !dry_run => {
                 clear_safe_to_bootstrap(self.api, &PodRef::for_member(set, *ordinal), datadir)
@@ -272,29 +243,8 @@ impl StepExecutor<'_> {
                     ..ActionResults::default()
                 });
             }
-            Action::SetRollout { from, to, .. } if to.operator_strategy.is_some() => {
-                self.edit_mariadb_spec(
-                    snapshot,
-                    |spec| spec::set_operator_rollout(spec, from, to),
-                    dry_run,
-                )
-                .await?;
-            }
             Action::SetRollout { from, to, .. } => {
-                self.edit_stateful_set(
-                    set,
-                    |spec| {
-                        spec::set_stateful_set_rollout(
-                            spec,
-                            &set.layout.server_container,
-                            &self.original_spec,
-                            from,
-                            to,
-                        )
-                    },
-                    dry_run,
-                )
-                .await?;
+                self.set_rollout(snapshot, from, to, dry_run).await?;
             }
             Action::OperatorSwitchover { to } => {
                 Box::pin(self.move_primary_by_operator(snapshot, *to, dry_run)).await?;
@@ -329,14 +279,8 @@ impl StepExecutor<'_> {
                 ))
                 .await?;
             }
-            // Never the scale subresource: it skips the operator's webhook (safety F4a).
             Action::SetOperatorReplicas { to, .. } => {
-                self.edit_mariadb_spec(
-                    snapshot,
-                    |spec| spec::set_field(spec, "replicas", json!(to)),
-                    dry_run,
-                )
-                .await?;
+                self.set_operator_replicas(snapshot, *to, dry_run).await?;
             }
             Action::FencePod { ordinal } => {
                 Box::pin(self.fence_pod(snapshot, *ordinal, dry_run)).await?;
@@ -434,8 +378,12 @@ impl StepExecutor<'_> {
                 holds_traffic,
                 borrowed_host,
             } => {
-                self.create_bootstrap_pod(set, (*ordinal, *borrowed_host), *holds_traffic, dry_run)
-                    .await?;
+                let request = BootstrapPodRequest {
+                    ordinal: *ordinal,
+                    host: borrowed_host.unwrap_or(*ordinal),
+                    holds_traffic: *holds_traffic,
+                };
+                self.create_bootstrap_pod(set, request, dry_run).await?;
             }
             Action::BorrowHostName { ordinal, .. } if !dry_run => {
                 match self.stop_bootstrap_node(snapshot, *ordinal).await {
@@ -478,115 +426,6 @@ impl StepExecutor<'_> {
         Ok(ActionResults::default())
     }
 
-    async fn set_ordinal_range(
-        &self,
-        set: &StatefulSet,
-        to: OrdinalRange,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let stored = self
-            .edit_stateful_set(
-                set,
-                |spec| {
-                    spec::set_ordinal_range(
-                        spec,
-                        &self.original_spec,
-                        OrdinalRange::from_stateful_set(set),
-                        to,
-                    )
-                },
-                dry_run,
-            )
-            .await?;
-
-        // API servers before 1.27 ignore the field without an error (safety B6). No pod exists yet
-        // when `ordinals.start` changes.
-        let start = stored["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
-        if start == u64::from(to.start) {
-            Ok(())
-        } else {
-            Err(ChangeFailure::Rejected(
-                "this API server does not support ordinals.start; Kubernetes 1.27 or newer is required".to_owned(),
-            ))
-        }
-    }
-
-    /// Changes the spec of the StatefulSet, if it is still the one that was observed.
-    async fn edit_stateful_set(
-        &self,
-        set: &StatefulSet,
-        change: impl FnOnce(&mut Value) -> SpecEditResult,
-        dry_run: bool,
-    ) -> Result<Value, ChangeFailure> {
-        let observed = ObservedSpec {
-            namespace: &set.namespace,
-            name: &set.name,
-            uid: &set.uid,
-            generation: set.generation,
-        };
-        edit_spec(
-            self.api,
-            ResourceKind::StatefulSets,
-            observed,
-            change,
-            dry_run,
-        )
-        .await
-    }
-
-    async fn apply_steering(
-        &self,
-        snapshot: &Snapshot,
-        to: &OperatorControls,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let view = snapshot
-            .objects
-            .manager
-            .operator_view()
-            .ok_or(ChangeFailure::NotFound)?;
-        if OperatorControls::from_view(view) == *to {
-            return Ok(());
-        }
-
-        self.edit_mariadb_spec(
-            snapshot,
-            |spec| spec::set_steering(spec, &view.spec, to),
-            dry_run,
-        )
-        .await
-    }
-
-    /// Changes the spec of the `MariaDB` object, if it is still the one in the snapshot.
-    pub(super) async fn edit_mariadb_spec(
-        &self,
-        snapshot: &Snapshot,
-        change: impl FnOnce(&mut Value) -> SpecEditResult,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let view = snapshot
-            .objects
-            .manager
-            .operator_view()
-            .ok_or(ChangeFailure::NotFound)?;
-
-        let observed = ObservedSpec {
-            namespace: &view.namespace,
-            name: &view.name,
-            uid: &view.uid,
-            generation: view.generation,
-        };
-        edit_spec(
-            self.api,
-            ResourceKind::MariaDbs(view.group),
-            observed,
-            change,
-            dry_run,
-        )
-        .await
-        .map(drop)
-    }
-
     async fn upgrade_system_tables(
         &self,
         snapshot: &Snapshot,
@@ -606,268 +445,6 @@ impl StepExecutor<'_> {
         })?;
 
         run_mariadb_upgrade(self.api, &PodRef::for_member(set, ordinal), datadir).await
-    }
-
-    /// Runs a trial start in a helper pod, and meanwhile reads the state files of `reads`. Returns
-    /// `None` in a dry run, which only asks the API server whether it would accept the pods.
-    async fn run_trial_start(
-        &self,
-        snapshot: &Snapshot,
-        ordinal: Ordinal,
-        datadir: &str,
-        reads: &[Ordinal],
-        dry_run: bool,
-    ) -> Result<Option<TrialResult>, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
-        // It mounts no data, so it may run elsewhere.
-        let pod = scheduled_pod(snapshot, ordinal).filter(|pod| is_on_ready_node(snapshot, pod));
-        let trial_helper = match self
-            .helper_template(set)
-            .trial_start_helper(ordinal, pod, datadir)
-        {
-            Ok(start) => start,
-            Err(why) => return Ok(Some(TrialResult::OptionNotRead(why.to_string()))),
-        };
-
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&trial_helper), dry_run)
-            .await?
-        else {
-            return Box::pin(self.read_state_files(snapshot, reads, true))
-                .await
-                .map(|_| None);
-        };
-
-        let (trial, state_files) = tokio::join!(
-            runner.run_trial_start(&trial_helper),
-            Box::pin(self.read_state_files(snapshot, reads, false))
-        );
-        let trial = trial.map_err(|error| match error.missing_permission() {
-            Some(permission) => ChangeFailure::Forbidden(permission.to_owned()),
-            None => ChangeFailure::Rejected(format!("the trial start: {error}")),
-        })?;
-
-        Ok(Some(match state_files?.1.into_values().next() {
-            Some((pod, why)) if trial == TrialResult::OptionRead => {
-                TrialResult::OptionNotRead(format!("the files of {pod} could not be read: {why}"))
-            }
-            _ => trial,
-        }))
-    }
-
-    /// Starts an image in a helper pod to learn its version. Returns `None` in a dry run, which
-    /// only asks the API server whether it would accept the pod.
-    async fn try_image(
-        &self,
-        set: &StatefulSet,
-        image: &str,
-        provider: Option<&str>,
-        dry_run: bool,
-    ) -> Result<Option<ImageTestResult>, ChangeFailure> {
-        let helper = self
-            .helper_template(set)
-            .check_image_helper(image, provider)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(None);
-        };
-
-        runner.try_image(&helper).await.map(Some)
-    }
-
-    async fn stop_bootstrap_node(
-        &self,
-        snapshot: &Snapshot,
-        ordinal: Ordinal,
-    ) -> Result<(), ChangeFailure> {
-        let name = bootstrap_pod_name(&snapshot.target.name, ordinal);
-        let member = snapshot.members.get(&ordinal);
-        let pod = member
-            .and_then(|member| member.pod.as_ref())
-            .filter(|pod| pod.name == name);
-        let uid = pod
-            .map(|pod| pod.uid.as_str())
-            .ok_or(ChangeFailure::NotFound)?;
-
-        if member.is_some_and(|member| member.server.known().is_ok()) {
-            // Process 1 may not pass SIGTERM on, and of two members the other one stays Primary
-            // only after a graceful shutdown. If this fails, the deletion of the pod shuts the
-            // server down, or kills it.
-            let container = PodRef {
-                name: name.clone(),
-                ..PodRef::for_member(&snapshot.objects.stateful_set, ordinal)
-            };
-            execute_idempotent(self.api, &container, &["SHUTDOWN"])
-                .await
-                .ok();
-        }
-
-        delete_object(
-            self.api,
-            ResourceKind::Pods,
-            &snapshot.target.namespace,
-            &name,
-            uid,
-            false,
-        )
-        .await
-    }
-
-    async fn read_state_files(
-        &self,
-        snapshot: &Snapshot,
-        ordinals: &[Ordinal],
-        dry_run: bool,
-    ) -> Result<StateFileResults, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
-        let template = self.helper_template(set);
-        let helpers: Result<Vec<Helper>, _> = ordinals
-            .iter()
-            .map(|ordinal| {
-                template.volume_helper(
-                    *ordinal,
-                    HelperKind::Inspect,
-                    scheduled_pod(snapshot, *ordinal),
-                    None,
-                )
-            })
-            .collect();
-        let helpers = helpers.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-
-        let Some(runner) = self.prepare_helpers(set, &helpers, dry_run).await? else {
-            return Ok(StateFileResults::default());
-        };
-
-        let (mut files, mut unread) = StateFileResults::default();
-        for (ordinal, found) in runner.inspect_volumes(&helpers).await {
-            match found {
-                Fact::Known(disk) => drop(files.insert(ordinal, disk)),
-                // The volume itself may be readable.
-                Fact::Unknown(Why::Forbidden(permission)) => {
-                    return Err(ChangeFailure::Forbidden(permission));
-                }
-                Fact::Unknown(why) => {
-                    drop(unread.insert(ordinal, (ordinal.pod_name(&set.name), why)));
-                }
-            }
-        }
-
-        Ok((files, unread))
-    }
-
-    async fn recover_positions(
-        &self,
-        snapshot: &Snapshot,
-        datadirs: &BTreeMap<Ordinal, String>,
-        dry_run: bool,
-    ) -> Result<BTreeMap<Ordinal, RecoveredPosition>, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
-        let template = self.helper_template(set);
-        let helper = |(ordinal, datadir): (&Ordinal, &String)| {
-            template.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
-        };
-        let helpers = datadirs
-            .iter()
-            .map(helper)
-            .collect::<Result<Vec<Helper>, _>>()
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-
-        match self.prepare_helpers(set, &helpers, dry_run).await? {
-            Some(runner) => Ok(runner.recover_positions(&helpers, snapshot).await),
-            None => Ok(BTreeMap::new()),
-        }
-    }
-
-    async fn write_grastate(
-        &self,
-        set: &StatefulSet,
-        ordinal: Ordinal,
-        datadir: &str,
-        change: &GrastateChange,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let helper = self
-            .helper_template(set)
-            .write_grastate_helper(ordinal, None, datadir, change)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(());
-        };
-
-        let result = runner.write_grastate(&helper, change).await;
-        result.map_err(|error| {
-            runner.change_failure(format!(
-                "grastate.dat of {}: {error}",
-                ordinal.pod_name(&set.name)
-            ))
-        })
-    }
-
-    async fn write_gvwstate(
-        &self,
-        set: &StatefulSet,
-        bootstrap_node: BootstrapNode,
-        datadir: &str,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let BootstrapNode {
-            ordinal,
-            state_uuid,
-        } = bootstrap_node;
-        let helper = self
-            .helper_template(set)
-            .write_gvwstate_helper(ordinal, datadir, state_uuid)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(());
-        };
-
-        let result = runner.write_gvwstate(&helper).await;
-        result.map_err(|error| {
-            runner.change_failure(format!(
-                "gvwstate.dat of {}: {error}",
-                ordinal.pod_name(&set.name)
-            ))
-        })
-    }
-
-    async fn reset_grastate(
-        &self,
-        snapshot: &Snapshot,
-        ordinal: Ordinal,
-        datadir: &str,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
-        let helper = self
-            .helper_template(set)
-            .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(());
-        };
-
-        let result = runner
-            .write_grastate(&helper, &GrastateChange::reset())
-            .await;
-        result.map_err(|error| {
-            runner.change_failure(format!(
-                "grastate.dat of {}: {error}",
-                ordinal.pod_name(&set.name)
-            ))
-        })
     }
 
     pub(super) fn helper_template<'a>(&'a self, set: &'a StatefulSet) -> HelperBuilder<'a> {
@@ -899,47 +476,6 @@ impl StepExecutor<'_> {
         runner.wait_for_earlier_jobs(helpers).await?;
         Ok(Some(runner))
     }
-
-    async fn create_bootstrap_pod(
-        &self,
-        set: &StatefulSet,
-        (ordinal, host): (Ordinal, Option<Ordinal>),
-        holds: bool,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let pod = match bootstrap_pod::build_bootstrap_pod_as_host(
-            set,
-            &self.set_json["spec"]["template"],
-            (ordinal, host.unwrap_or(ordinal)),
-            holds,
-            ServerOption::Bootstrap,
-        ) {
-            Ok(pod) => pod,
-            // The trial start comes first, and refuses for the same reason.
-            Err(_) if dry_run => return Ok(()),
-            Err(why) => return Err(ChangeFailure::Rejected(why.to_string())),
-        };
-
-        match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {
-            Err(ChangeFailure::AlreadyExists) => {
-                let name = bootstrap_pod_name(&set.name, ordinal);
-                let found =
-                    read_object(self.api, ResourceKind::Pods, &set.namespace, &name).await?;
-                let is_ours = found["metadata"]["labels"][bootstrap_pod::BOOTSTRAP_POD_LABEL]
-                    == set.name.as_str();
-                if is_ours {
-                    Ok(())
-                } else {
-                    Err(ChangeFailure::Rejected(format!(
-                        "there is a pod {name} that this plugin did not create"
-                    )))
-                }
-            }
-            // The server ends when this pod is deleted, so a container that a service mesh adds
-            // does no harm.
-            created => created.map(drop),
-        }
-    }
 }
 
 /// The pod of a member, if it is scheduled. Its volume may be mountable only on that node.
@@ -950,33 +486,4 @@ pub(super) fn scheduled_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Po
         .pod
         .as_ref()
         .filter(|pod| pod.node.is_some())
-}
-
-/// Whether the pod's node is Ready; also `true` if the nodes are unknown.
-fn is_on_ready_node(snapshot: &Snapshot, pod: &Pod) -> bool {
-    let Ok(nodes) = snapshot.objects.nodes.known() else {
-        return true;
-    };
-    nodes
-        .iter()
-        .any(|node| Some(&node.name) == pod.node.as_ref() && node.ready == NodeReady::Yes)
-}
-
-/// How each server was stopped, by its state files.
-fn shutdown_states(
-    set: &StatefulSet,
-    files: &BTreeMap<Ordinal, Disk>,
-) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
-    let shutdown_state = |(ordinal, disk): (&Ordinal, &Disk)| match &disk.grastate {
-        StateFile::Parsed(grastate) => Ok((
-            *ordinal,
-            StoppedGrastate::new(grastate, disk.gvwstate != StateFile::Absent, &disk.datadir),
-        )),
-        _ => Err(ChangeFailure::Rejected(format!(
-            "{} has no readable grastate.dat in {}",
-            ordinal.pod_name(&set.name),
-            disk.datadir
-        ))),
-    };
-    files.iter().map(shutdown_state).collect()
 }

@@ -1,0 +1,171 @@
+//! The steps that edit the spec of the StatefulSet, or of the `MariaDB` object.
+
+use serde_json::{Value, json};
+
+use crate::api::writes::{ChangeFailure, ObservedSpec, ResourceKind, edit_spec};
+use crate::carry_out::spec::{self, SpecEditResult};
+use crate::decide::manager::rollout::RolloutSettings;
+use crate::model::kubernetes::StatefulSet;
+use crate::model::operator::OperatorControls;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+use super::StepExecutor;
+
+impl StepExecutor<'_> {
+    pub(super) async fn set_ordinal_range(
+        &self,
+        set: &StatefulSet,
+        to: OrdinalRange,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let stored = self
+            .edit_stateful_set(
+                set,
+                |spec| {
+                    spec::set_ordinal_range(
+                        spec,
+                        &self.original_spec,
+                        OrdinalRange::from_stateful_set(set),
+                        to,
+                    )
+                },
+                dry_run,
+            )
+            .await?;
+
+        // API servers before 1.27 ignore the field without an error (safety B6). No pod exists yet
+        // when `ordinals.start` changes.
+        let start = stored["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
+        if start == u64::from(to.start) {
+            Ok(())
+        } else {
+            Err(ChangeFailure::Rejected(
+                "this API server does not support ordinals.start; Kubernetes 1.27 or newer is required".to_owned(),
+            ))
+        }
+    }
+
+    /// Sets whether the StatefulSet deletes the PVCs of the pods that a scale-down removes.
+    pub(super) async fn set_when_scaled(
+        &self,
+        set: &StatefulSet,
+        deletes_pvcs: bool,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let path = "persistentVolumeClaimRetentionPolicy/whenScaled";
+        let value = json!(if deletes_pvcs { "Delete" } else { "Retain" });
+        self.edit_stateful_set(set, |spec| spec::set_field(spec, path, value), dry_run)
+            .await
+            .map(drop)
+    }
+
+    /// Sets image and partition, in the `MariaDB` object if mariadb-operator rolls them out.
+    pub(super) async fn set_rollout(
+        &self,
+        snapshot: &Snapshot,
+        from: &RolloutSettings,
+        to: &RolloutSettings,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        if to.operator_strategy.is_some() {
+            let change = |spec: &mut Value| spec::set_operator_rollout(spec, from, to);
+            return self.edit_mariadb_spec(snapshot, change, dry_run).await;
+        }
+
+        let set = &snapshot.objects.stateful_set;
+        let server = &set.layout.server_container;
+        let change = |spec: &mut Value| {
+            spec::set_stateful_set_rollout(spec, server, &self.original_spec, from, to)
+        };
+        self.edit_stateful_set(set, change, dry_run).await.map(drop)
+    }
+
+    /// Sets `replicas` in the `MariaDB` object. It never uses the scale subresource, which skips
+    /// the operator's webhook (safety F4a).
+    pub(super) async fn set_operator_replicas(
+        &self,
+        snapshot: &Snapshot,
+        replicas: u32,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let change = |spec: &mut Value| spec::set_field(spec, "replicas", json!(replicas));
+        self.edit_mariadb_spec(snapshot, change, dry_run).await
+    }
+
+    pub(super) async fn set_operator_controls(
+        &self,
+        snapshot: &Snapshot,
+        to: &OperatorControls,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let view = snapshot
+            .objects
+            .manager
+            .operator_view()
+            .ok_or(ChangeFailure::NotFound)?;
+        if OperatorControls::from_view(view) == *to {
+            return Ok(());
+        }
+
+        self.edit_mariadb_spec(
+            snapshot,
+            |spec| spec::set_steering(spec, &view.spec, to),
+            dry_run,
+        )
+        .await
+    }
+
+    /// Changes the spec of the StatefulSet, if it is still the one that was observed.
+    async fn edit_stateful_set(
+        &self,
+        set: &StatefulSet,
+        change: impl FnOnce(&mut Value) -> SpecEditResult,
+        dry_run: bool,
+    ) -> Result<Value, ChangeFailure> {
+        let observed = ObservedSpec {
+            namespace: &set.namespace,
+            name: &set.name,
+            uid: &set.uid,
+            generation: set.generation,
+        };
+        edit_spec(
+            self.api,
+            ResourceKind::StatefulSets,
+            observed,
+            change,
+            dry_run,
+        )
+        .await
+    }
+
+    /// Changes the spec of the `MariaDB` object, if it is still the one in the snapshot.
+    pub(in crate::carry_out) async fn edit_mariadb_spec(
+        &self,
+        snapshot: &Snapshot,
+        change: impl FnOnce(&mut Value) -> SpecEditResult,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let view = snapshot
+            .objects
+            .manager
+            .operator_view()
+            .ok_or(ChangeFailure::NotFound)?;
+
+        let observed = ObservedSpec {
+            namespace: &view.namespace,
+            name: &view.name,
+            uid: &view.uid,
+            generation: view.generation,
+        };
+        edit_spec(
+            self.api,
+            ResourceKind::MariaDbs(view.group),
+            observed,
+            change,
+            dry_run,
+        )
+        .await
+        .map(drop)
+    }
+}

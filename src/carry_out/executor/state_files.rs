@@ -1,0 +1,219 @@
+//! The steps that read or write Galera's state files through helper pods.
+
+use std::collections::BTreeMap;
+
+use crate::api::writes::ChangeFailure;
+use crate::decide::helper::{GrastateChange, Helper, HelperKind};
+use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
+use crate::model::disk::{Disk, StateFile};
+use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Ordinal;
+use crate::model::recovered::RecoveredPosition;
+use crate::model::snapshot::Snapshot;
+
+use super::{StepExecutor, scheduled_pod};
+
+/// What helper pods have found on the volumes of some members.
+#[derive(Default)]
+pub(super) struct StateFileResults {
+    pub read: BTreeMap<Ordinal, Disk>,
+    /// For each member whose files were not read, the name of its pod and the reason.
+    pub unread: BTreeMap<Ordinal, (String, Why)>,
+}
+
+impl StepExecutor<'_> {
+    pub(super) async fn read_state_files(
+        &self,
+        snapshot: &Snapshot,
+        ordinals: &[Ordinal],
+        dry_run: bool,
+    ) -> Result<StateFileResults, ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        let template = self.helper_template(set);
+        let helpers: Result<Vec<Helper>, _> = ordinals
+            .iter()
+            .map(|ordinal| {
+                template.volume_helper(
+                    *ordinal,
+                    HelperKind::Inspect,
+                    scheduled_pod(snapshot, *ordinal),
+                    None,
+                )
+            })
+            .collect();
+        let helpers = helpers.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+
+        let Some(runner) = self.prepare_helpers(set, &helpers, dry_run).await? else {
+            return Ok(StateFileResults::default());
+        };
+
+        let mut results = StateFileResults::default();
+        for (ordinal, found) in runner.inspect_volumes(&helpers).await {
+            match found {
+                Fact::Known(disk) => {
+                    results.read.insert(ordinal, disk);
+                }
+                // The volume itself may be readable.
+                Fact::Unknown(Why::Forbidden(permission)) => {
+                    return Err(ChangeFailure::Forbidden(permission));
+                }
+                Fact::Unknown(why) => {
+                    results
+                        .unread
+                        .insert(ordinal, (ordinal.pod_name(&set.name), why));
+                }
+            }
+        }
+
+        Ok(results)
+    }
+
+    /// Reads how the servers of `ordinals` were stopped. Fails unless that is known for all.
+    pub(super) async fn read_shutdown_states(
+        &self,
+        snapshot: &Snapshot,
+        ordinals: &[Ordinal],
+        dry_run: bool,
+    ) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
+        let state_files = self.read_state_files(snapshot, ordinals, dry_run).await?;
+        if let Some((pod, why)) = state_files.unread.into_values().next() {
+            return Err(ChangeFailure::Rejected(format!(
+                "the files of {pod} could not be read: {why}"
+            )));
+        }
+
+        shutdown_states(&snapshot.objects.stateful_set, &state_files.read)
+    }
+
+    pub(super) async fn recover_positions(
+        &self,
+        snapshot: &Snapshot,
+        datadirs: &BTreeMap<Ordinal, String>,
+        dry_run: bool,
+    ) -> Result<BTreeMap<Ordinal, RecoveredPosition>, ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        let template = self.helper_template(set);
+        let helper = |(ordinal, datadir): (&Ordinal, &String)| {
+            template.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
+        };
+        let helpers = datadirs
+            .iter()
+            .map(helper)
+            .collect::<Result<Vec<Helper>, _>>()
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+
+        match self.prepare_helpers(set, &helpers, dry_run).await? {
+            Some(runner) => Ok(runner.recover_positions(&helpers, snapshot).await),
+            None => Ok(BTreeMap::new()),
+        }
+    }
+
+    pub(super) async fn write_grastate(
+        &self,
+        set: &StatefulSet,
+        ordinal: Ordinal,
+        datadir: &str,
+        change: &GrastateChange,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let helper = self
+            .helper_template(set)
+            .write_grastate_helper(ordinal, None, datadir, change)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .await?
+        else {
+            return Ok(());
+        };
+
+        let result = runner.write_grastate(&helper, change).await;
+        result.map_err(|error| {
+            runner.change_failure(format!(
+                "grastate.dat of {}: {error}",
+                ordinal.pod_name(&set.name)
+            ))
+        })
+    }
+
+    pub(super) async fn write_gvwstate(
+        &self,
+        set: &StatefulSet,
+        bootstrap_node: BootstrapNode,
+        datadir: &str,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let BootstrapNode {
+            ordinal,
+            state_uuid,
+        } = bootstrap_node;
+        let helper = self
+            .helper_template(set)
+            .write_gvwstate_helper(ordinal, datadir, state_uuid)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .await?
+        else {
+            return Ok(());
+        };
+
+        let result = runner.write_gvwstate(&helper).await;
+        result.map_err(|error| {
+            runner.change_failure(format!(
+                "gvwstate.dat of {}: {error}",
+                ordinal.pod_name(&set.name)
+            ))
+        })
+    }
+
+    pub(super) async fn reset_grastate(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        datadir: &str,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        let helper = self
+            .helper_template(set)
+            .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .await?
+        else {
+            return Ok(());
+        };
+
+        let result = runner
+            .write_grastate(&helper, &GrastateChange::reset())
+            .await;
+        result.map_err(|error| {
+            runner.change_failure(format!(
+                "grastate.dat of {}: {error}",
+                ordinal.pod_name(&set.name)
+            ))
+        })
+    }
+}
+
+/// How each server was stopped, by its state files.
+fn shutdown_states(
+    set: &StatefulSet,
+    files: &BTreeMap<Ordinal, Disk>,
+) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
+    let shutdown_state = |(ordinal, disk): (&Ordinal, &Disk)| match &disk.grastate {
+        StateFile::Parsed(grastate) => Ok((
+            *ordinal,
+            StoppedGrastate::new(grastate, disk.gvwstate != StateFile::Absent, &disk.datadir),
+        )),
+        _ => Err(ChangeFailure::Rejected(format!(
+            "{} has no readable grastate.dat in {}",
+            ordinal.pod_name(&set.name),
+            disk.datadir
+        ))),
+    };
+    files.iter().map(shutdown_state).collect()
+}

@@ -1,0 +1,93 @@
+//! The steps that try a start or an image in a helper pod, before the cluster depends on it.
+
+use crate::api::permission::MayBeForbidden;
+use crate::api::writes::ChangeFailure;
+use crate::decide::helper::TrialResult;
+use crate::decide::operation::plan::action_results::ImageTestResult;
+use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::{StepExecutor, scheduled_pod};
+
+impl StepExecutor<'_> {
+    /// Runs a trial start in a helper pod, and meanwhile reads the state files of `reads`. Returns
+    /// `None` in a dry run, which only asks the API server whether it would accept the pods.
+    pub(super) async fn run_trial_start(
+        &self,
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        datadir: &str,
+        reads: &[Ordinal],
+        dry_run: bool,
+    ) -> Result<Option<TrialResult>, ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
+        // It mounts no data, so it may run elsewhere.
+        let pod = scheduled_pod(snapshot, ordinal).filter(|pod| is_on_ready_node(snapshot, pod));
+        let trial_helper = match self
+            .helper_template(set)
+            .trial_start_helper(ordinal, pod, datadir)
+        {
+            Ok(start) => start,
+            Err(why) => return Ok(Some(TrialResult::OptionNotRead(why.to_string()))),
+        };
+
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&trial_helper), dry_run)
+            .await?
+        else {
+            return Box::pin(self.read_state_files(snapshot, reads, true))
+                .await
+                .map(|_| None);
+        };
+
+        let (trial, state_files) = tokio::join!(
+            runner.run_trial_start(&trial_helper),
+            Box::pin(self.read_state_files(snapshot, reads, false))
+        );
+        let trial = trial.map_err(|error| match error.missing_permission() {
+            Some(permission) => ChangeFailure::Forbidden(permission.to_owned()),
+            None => ChangeFailure::Rejected(format!("the trial start: {error}")),
+        })?;
+
+        Ok(Some(match state_files?.unread.into_values().next() {
+            Some((pod, why)) if trial == TrialResult::OptionRead => {
+                TrialResult::OptionNotRead(format!("the files of {pod} could not be read: {why}"))
+            }
+            _ => trial,
+        }))
+    }
+
+    /// Starts an image in a helper pod to learn its version. Returns `None` in a dry run, which
+    /// only asks the API server whether it would accept the pod.
+    pub(super) async fn try_image(
+        &self,
+        set: &StatefulSet,
+        image: &str,
+        provider: Option<&str>,
+        dry_run: bool,
+    ) -> Result<Option<ImageTestResult>, ChangeFailure> {
+        let helper = self
+            .helper_template(set)
+            .check_image_helper(image, provider)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .await?
+        else {
+            return Ok(None);
+        };
+
+        runner.try_image(&helper).await.map(Some)
+    }
+}
+
+/// Whether the pod's node is Ready; also `true` if the nodes are unknown.
+fn is_on_ready_node(snapshot: &Snapshot, pod: &Pod) -> bool {
+    let Ok(nodes) = snapshot.objects.nodes.known() else {
+        return true;
+    };
+    nodes
+        .iter()
+        .any(|node| Some(&node.name) == pod.node.as_ref() && node.ready == NodeReady::Yes)
+}
