@@ -15,7 +15,8 @@ use crate::cli::CommandLine;
 use crate::cli::backup::HelperPodArgs;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::helper::{
-    Helper, HelperBuilder, TemporaryServerVolume, clone_claim_spec, requested_claim_size,
+    Helper, HelperBuilder, PodTemplateError, TemporaryServerVolume, clone_claim_spec,
+    requested_claim_size,
 };
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
@@ -28,6 +29,24 @@ use crate::observe::{self, ObserveOptions};
 use crate::process::Process;
 
 use super::helper_pod::{helper_name_suffix, with_helper_pod};
+
+/// Why the manifest of a helper pod for a backup cannot be built.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::commands) enum BackupHelperError {
+    #[error(transparent)]
+    Template(#[from] PodTemplateError),
+    #[error("{stateful_set} has no PVC whose storage class could restore the snapshot")]
+    NoStorageClass { stateful_set: String },
+}
+
+impl From<BackupHelperError> for Failure {
+    fn from(error: BackupHelperError) -> Self {
+        Self::new(
+            FailureKind::Other,
+            format!("no helper pod can be made: {error}"),
+        )
+    }
+}
 
 /// A connection to one cluster, with the StatefulSet whose pod template is used for helper pods.
 pub(in crate::commands) struct ClusterHandle<'a> {
@@ -94,10 +113,10 @@ impl<'a> ClusterHandle<'a> {
         &self,
         claim: &str,
         is_writable: bool,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, BackupHelperError> {
         self.helper_template()
             .backup_storage_helper(&helper_name_suffix(self.process), claim, is_writable)
-            .map_err(|error| error.to_string())
+            .map_err(BackupHelperError::Template)
     }
 
     /// Builds a helper in which a temporary server runs on a backup.
@@ -106,7 +125,7 @@ impl<'a> ClusterHandle<'a> {
         place: &BackupLocation,
         backup: &BackupDescription,
         image: Option<&str>,
-    ) -> Result<Helper, String> {
+    ) -> Result<Helper, BackupHelperError> {
         let volume_snapshot = if let BackupLocation::Snapshot(name) = place {
             Some((name.as_str(), backup.file.size_bytes))
         } else {
@@ -119,10 +138,9 @@ impl<'a> ClusterHandle<'a> {
             }
             None if volume_snapshot.is_none() => TemporaryServerVolume::NodeDisk,
             None => {
-                return Err(format!(
-                    "{} has no PVC whose storage class could restore the snapshot",
-                    self.stateful_set.name
-                ));
+                return Err(BackupHelperError::NoStorageClass {
+                    stateful_set: self.stateful_set.name.clone(),
+                });
             }
         };
 
@@ -137,7 +155,7 @@ impl<'a> ClusterHandle<'a> {
                 },
                 image,
             )
-            .map_err(|error| error.to_string())
+            .map_err(BackupHelperError::Template)
     }
 
     /// Returns the spec of a member's largest PVC, which holds its data. The PVC may have been
@@ -250,19 +268,13 @@ impl<'a> ClusterHandle<'a> {
     /// Runs `work` with the pod of a helper, which is always removed afterwards.
     pub(in crate::commands) async fn run_in_helper_pod<T, F>(
         &self,
-        helper: Result<Helper, String>,
+        helper: Helper,
         args: &HelperPodArgs,
         work: impl FnOnce(Pod) -> F,
     ) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let helper = helper.map_err(|why| {
-            Failure::new(
-                FailureKind::Other,
-                format!("no helper pod can be made: {why}"),
-            )
-        })?;
         with_helper_pod(&self.api, self.process, &[helper], args.timeout, work).await
     }
 }

@@ -222,7 +222,7 @@ impl TrialRestore<'_> {
         ));
         let helper = cluster
             .temporary_server_helper(place, &backup, helper_args.image.as_deref())
-            .await;
+            .await?;
         let restore_and_work = |pod| async {
             let mut server = TemporaryServer::new(&cluster.api, pod)?;
             if let Some(name) = self.default_database {

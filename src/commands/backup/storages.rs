@@ -307,13 +307,7 @@ impl<'a> StorageOpener<'a> {
             }
         };
 
-        let helper_error = |why| {
-            Failure::new(
-                FailureKind::Other,
-                format!("no helper pod can be made: {why}"),
-            )
-        };
-        Ok(vec![helper.map_err(helper_error)?])
+        Ok(vec![helper?])
     }
 
     /// Returns the cluster that the user named, or else the first in the namespace. Any cluster
