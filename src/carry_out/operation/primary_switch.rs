@@ -171,7 +171,7 @@ impl OperationRunner<'_> {
         // Move the clients first: if the old primary starts again now, they do not reach it.
         let services = primary_move
             .services_to_repoint(snapshot)
-            .map_err(ChangeFailure::OutcomeUnknown)?;
+            .map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?;
         executor
             .repoint_services(
                 snapshot,

@@ -9,8 +9,8 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::{
-    ReplicationProgress, is_writable_primary, record_new_primary_step, replication_progress,
-    require_server,
+    PrimaryMoveWait, ReplicationProgress, is_writable_primary, record_new_primary_step,
+    replication_progress, require_server,
 };
 
 impl PrimaryMove {
@@ -22,7 +22,7 @@ impl PrimaryMove {
         &self,
         snapshot: &Snapshot,
         begun_steps: &[StartedStep],
-    ) -> Result<Vec<Step>, String> {
+    ) -> Result<Vec<Step>, PrimaryMoveWait> {
         if !self.has_changed_cluster(begun_steps) {
             return Ok(Vec::new());
         }
@@ -63,7 +63,10 @@ impl PrimaryMove {
 
     /// The steps that make the old primary the primary again. It has every transaction, so it is
     /// made writable first, whatever state the others are in.
-    fn steps_to_restore_old_primary(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+    fn steps_to_restore_old_primary(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<Step>, PrimaryMoveWait> {
         let old = require_server(snapshot, self.from)?;
         self.ensure_can_become_writable(snapshot, self.from)?;
 

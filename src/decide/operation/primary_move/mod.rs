@@ -13,12 +13,13 @@ mod obstacle;
 pub mod routing;
 #[cfg(test)]
 mod tests;
+mod wait;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::decide::primary_services::primary_services;
-use crate::model::fact::Why;
+
 use crate::model::gtid::{ErrantRange, Gtid};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -33,9 +34,11 @@ use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWait};
 
 pub use obstacle::{
-    PromotionObstacle, find_absent_replicas, needs_binlog_start, replica_repair_commands,
-    source_host_name, why_cannot_replicate_from, why_data_may_differ, why_not_promotable,
+    PrimaryMoveError, PromotionObstacle, find_absent_replicas, needs_binlog_start,
+    replica_repair_commands, source_host_name, why_cannot_replicate_from, why_data_may_differ,
+    why_not_promotable,
 };
+pub use wait::PrimaryMoveWait;
 
 use obstacle::{find_promotion_obstacle, no_service_obstacle};
 
@@ -61,25 +64,22 @@ impl PrimaryMove {
 
     /// A lossless switchover from `from` to `to` that also moves the Services. It does not wait for
     /// `absent_replicas`.
-    ///
-    /// # Errors
-    /// The Services could not be read. The inner error says why the switchover is not possible.
     pub fn for_switchover(
         snapshot: &Snapshot,
         from: Ordinal,
         to: Ordinal,
         absent_replicas: BTreeSet<Ordinal>,
-    ) -> Result<Result<Self, PromotionObstacle>, Why> {
-        let services = primary_services(snapshot, from)?;
-        Ok(
-            Self::without_services(snapshot, from, to, absent_replicas).and_then(|primary_move| {
-                if services.is_empty() {
-                    Err(no_service_obstacle(&snapshot.pod_name(from)))
-                } else {
-                    Ok(primary_move.with_services(snapshot, services))
-                }
-            }),
-        )
+    ) -> Result<Self, PrimaryMoveError> {
+        let services =
+            primary_services(snapshot, from).map_err(PrimaryMoveError::ServicesUnknown)?;
+        let primary_move = Self::without_services(snapshot, from, to, absent_replicas)
+            .map_err(PrimaryMoveError::Obstacle)?;
+        if services.is_empty() {
+            let obstacle = no_service_obstacle(&snapshot.pod_name(from));
+            return Err(PrimaryMoveError::Obstacle(obstacle));
+        }
+
+        Ok(primary_move.with_services(snapshot, services))
     }
 
     /// A lossless switchover that changes no Service, for clients that find the primary by other
@@ -107,26 +107,23 @@ impl PrimaryMove {
     }
 
     /// A failover from `from`, which does not respond, to `to`.
-    ///
-    /// # Errors
-    /// The Services could not be read. The inner error says that no Service selects the old
-    /// primary.
     pub fn for_failover(
         snapshot: &Snapshot,
         from: Ordinal,
         to: Ordinal,
         has_external_routing: bool,
-    ) -> Result<Result<Self, PromotionObstacle>, Why> {
+    ) -> Result<Self, PrimaryMoveError> {
         let services = if has_external_routing {
             Vec::new()
         } else {
-            primary_services(snapshot, from)?
+            primary_services(snapshot, from).map_err(PrimaryMoveError::ServicesUnknown)?
         };
         if services.is_empty() && !has_external_routing {
-            return Ok(Err(no_service_obstacle(&snapshot.pod_name(from))));
+            let obstacle = no_service_obstacle(&snapshot.pod_name(from));
+            return Err(PrimaryMoveError::Obstacle(obstacle));
         }
 
-        Ok(Ok(Self::new(from, to).with_services(snapshot, services)))
+        Ok(Self::new(from, to).with_services(snapshot, services))
     }
 
     /// Forecasts the steps of a failover. The Services are pointed to the new primary first, so
@@ -156,7 +153,10 @@ impl PrimaryMove {
 
     /// The remaining steps when the new server stays the primary, whatever state the others are in.
     /// `status` then shows what is wrong with them.
-    pub fn steps_to_keep_new_primary(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+    pub fn steps_to_keep_new_primary(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<Step>, PrimaryMoveWait> {
         let new = require_server(snapshot, self.to)?;
         if !is_writable_primary(new) {
             return self.finish_promotion_steps(snapshot);
@@ -198,7 +198,7 @@ impl PrimaryMove {
 
     /// The steps that complete a promotion that has begun. They wait for no other server: every
     /// replica had applied everything before, and no client can write now.
-    fn finish_promotion_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+    fn finish_promotion_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWait> {
         self.ensure_can_become_writable(snapshot, self.to)?;
         Ok(vec![
             self.promote_step(snapshot, self.to),
@@ -214,7 +214,7 @@ impl PrimaryMove {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-    ) -> Result<(), String> {
+    ) -> Result<(), PrimaryMoveWait> {
         ensure_no_other_writable(snapshot, &[ordinal], ordinal)
     }
 
@@ -273,8 +273,8 @@ impl PrimaryMove {
     /// The remaining steps of the switchover.
     ///
     /// # Errors
-    /// What the switchover is waiting for. The text follows "waiting: ".
-    pub fn remaining_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, String> {
+    /// What the switchover is waiting for.
+    pub fn remaining_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWait> {
         let new = require_server(snapshot, self.to)?;
         if self.has_begun_promotion && !is_writable_primary(new) {
             return self.finish_promotion_steps(snapshot);
@@ -285,11 +285,10 @@ impl PrimaryMove {
         let mut steps = Vec::new();
         match (is_writable_primary(old), is_writable_primary(new)) {
             (true, true) => {
-                return Err(format!(
-                    "{} and {} are both writable",
-                    snapshot.pod_name(self.from),
-                    snapshot.pod_name(self.to)
-                ));
+                return Err(PrimaryMoveWait::BothWritable {
+                    old: snapshot.pod_name(self.from),
+                    new: snapshot.pod_name(self.to),
+                });
             }
             (_, true) => {}
             (_, false) if old.read_only => self.ensure_replicas_caught_up(snapshot, old)?,
@@ -315,17 +314,12 @@ impl PrimaryMove {
             if let Some(errant) = own_errant_transactions(old, new) {
                 let old = snapshot.pod_name(self.from);
                 let new = snapshot.pod_name(self.to);
-                return Err(format!(
-                    "{old} has transactions that {new} lacks ({errant}): an account wrote there although it was read-only; after \
-                     `operation abort`, which leaves {new} the primary, `status` shows what to do with them"
-                ));
+                return Err(PrimaryMoveWait::ErrantOnOldPrimary { old, new, errant });
             }
         } else if let Some(errant) = own_errant_transactions(new, old) {
             let old = snapshot.pod_name(self.from);
             let new = snapshot.pod_name(self.to);
-            return Err(format!(
-                "{new} has transactions that {old} lacks ({errant}): the others would never get them"
-            ));
+            return Err(PrimaryMoveWait::ErrantOnNewPrimary { old, new, errant });
         } else {
             steps.push(self.promote_step(snapshot, self.to));
         }
@@ -351,7 +345,11 @@ impl PrimaryMove {
     ///
     /// # Errors
     /// There are new transactions.
-    pub fn ensure_no_new_writes(&self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
+    pub fn ensure_no_new_writes(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+    ) -> Result<(), PrimaryMoveWait> {
         if self.has_promotion_begun(second) {
             return Ok(());
         }
@@ -373,28 +371,31 @@ impl PrimaryMove {
         };
 
         match (gtids_if_read_only(first), gtids_if_read_only(second)) {
-            (Some(before), Some(after)) if before != after => Err(format!(
-                "an account still writes on {} although it is read-only",
-                second.pod_name(self.from)
-            )),
+            (Some(before), Some(after)) if before != after => {
+                Err(PrimaryMoveWait::WritesOnReadOnlyPrimary {
+                    old: second.pod_name(self.from),
+                })
+            }
             _ => Ok(()),
         }
     }
 
     /// Checks that every server has applied what the read-only old primary has logged. An empty
     /// position would prove nothing (V38).
-    fn ensure_replicas_caught_up(&self, snapshot: &Snapshot, old: &Server) -> Result<(), String> {
+    fn ensure_replicas_caught_up(
+        &self,
+        snapshot: &Snapshot,
+        old: &Server,
+    ) -> Result<(), PrimaryMoveWait> {
         let old_position = &old.gtid.binlog_pos;
         let source = snapshot.pod_name(self.from);
         // After a physical restore, the binary logs are empty until the first write.
         let has_written_nothing = old.binlog.is_enabled && old.gtid.current_pos.is_empty();
         if old_position.is_empty() && !has_written_nothing {
-            return Err(format!("the GTID position of {source} is not known"));
+            return Err(PrimaryMoveWait::UnknownPosition { old: source });
         }
         if !old_position.matches_in_own_domains(&old.gtid.current_pos) {
-            return Err(format!(
-                "gtid_current_pos of {source} is not the last position in its binary log, so it could not continue from there"
-            ));
+            return Err(PrimaryMoveWait::CurrentPositionNotLogged { old: source });
         }
 
         for ordinal in self.participants_except(snapshot, self.from) {
@@ -402,10 +403,10 @@ impl PrimaryMove {
             if self.must_catch_up(snapshot, ordinal)
                 && !other.gtid.applied_position().covers(old_position)
             {
-                return Err(format!(
-                    "{} has not applied all that {source} has written",
-                    snapshot.pod_name(ordinal)
-                ));
+                return Err(PrimaryMoveWait::ReplicaBehind {
+                    replica: snapshot.pod_name(ordinal),
+                    old: source,
+                });
             }
         }
 
@@ -448,7 +449,7 @@ impl PrimaryMove {
     fn check_replicas(
         &self,
         snapshot: &Snapshot,
-    ) -> Result<(Vec<Ordinal>, Option<String>), String> {
+    ) -> Result<(Vec<Ordinal>, Option<PrimaryMoveWait>), PrimaryMoveWait> {
         let mut replicas_to_repoint = Vec::new();
         let mut pending_reason = None;
         for ordinal in self.participants_except(snapshot, self.to) {
@@ -530,7 +531,7 @@ fn ensure_no_other_writable(
     snapshot: &Snapshot,
     excluded: &[Ordinal],
     ordinal: Ordinal,
-) -> Result<(), String> {
+) -> Result<(), PrimaryMoveWait> {
     let is_writable = |other: &Ordinal| {
         !excluded.contains(other)
             && responding_server(snapshot, *other).is_some_and(|server| !server.read_only)
@@ -541,20 +542,18 @@ fn ensure_no_other_writable(
         .map(|(other, _)| other)
         .find(is_writable)
     {
-        Some(other) => {
-            let other = snapshot.pod_name(other);
-            let ordinal = snapshot.pod_name(ordinal);
-            Err(format!(
-                "{other} is writable, so {ordinal} must not be; this continues when {other} is read-only"
-            ))
-        }
+        Some(other) => Err(PrimaryMoveWait::OtherWritable {
+            other: snapshot.pod_name(other),
+            pod: snapshot.pod_name(ordinal),
+        }),
         None => Ok(()),
     }
 }
 
-fn require_server(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&Server, String> {
-    responding_server(snapshot, ordinal)
-        .ok_or_else(|| format!("{} does not respond", snapshot.pod_name(ordinal)))
+fn require_server(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&Server, PrimaryMoveWait> {
+    responding_server(snapshot, ordinal).ok_or_else(|| PrimaryMoveWait::Unresponsive {
+        pod: snapshot.pod_name(ordinal),
+    })
 }
 
 /// Whether a server replicates from a given member of the StatefulSet.
@@ -564,9 +563,8 @@ pub enum ReplicationProgress {
     /// The server is not configured for that source, or its replication was stopped by a statement
     /// and not by an error.
     NotStarted,
-    /// The server is configured for that source, but does not replicate yet. The text follows
-    /// "waiting: ".
-    Pending(String),
+    /// The server is configured for that source, but does not replicate yet.
+    Pending(PrimaryMoveWait),
 }
 
 pub fn replication_progress(
@@ -585,14 +583,11 @@ pub fn replication_progress(
     {
         None => ReplicationProgress::NotStarted,
         Some(channel) if channel.is_running() => ReplicationProgress::Replicating,
-        Some(channel) => {
-            let name = snapshot.pod_name(ordinal);
-            let source = snapshot.pod_name(source);
-            ReplicationProgress::Pending(format!(
-                "{name} does not replicate from {source} yet{}",
-                channel.error_suffix()
-            ))
-        }
+        Some(channel) => ReplicationProgress::Pending(PrimaryMoveWait::NotReplicating {
+            replica: snapshot.pod_name(ordinal),
+            primary: snapshot.pod_name(source),
+            error_suffix: channel.error_suffix(),
+        }),
     }
 }
 

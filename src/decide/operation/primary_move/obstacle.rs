@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::NextCommand;
 use crate::model::fact::Fact;
+use crate::model::fact::Why;
 use crate::model::gtid::Gtid;
 use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::names::Ordinal;
@@ -39,6 +40,15 @@ impl PromotionObstacle {
             | Self::StartsWritable(why) => why,
         }
     }
+}
+
+/// Why a move of the primary cannot be planned.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PrimaryMoveError {
+    #[error("{0}")]
+    ServicesUnknown(Why),
+    #[error("{}", .0.reason())]
+    Obstacle(PromotionObstacle),
 }
 
 pub(super) fn no_service_obstacle(pod: &str) -> PromotionObstacle {

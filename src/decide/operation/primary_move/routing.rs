@@ -3,6 +3,7 @@
 
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::primary_move::PrimaryMoveWait;
 use crate::decide::primary_services::{
     known_services, pinned_ordinal, primary_label, primary_services, role_label_of,
     single_pod_services,
@@ -96,8 +97,11 @@ fn ready_endpoints<'a>(snapshot: &'a Snapshot, service: &str) -> Option<Vec<&'a 
 /// EndpointSlices can be read.
 ///
 /// # Errors
-/// Names a Service that lags behind. The text follows "waiting: ".
-pub fn ensure_endpoints_updated(snapshot: &Snapshot, primary: Ordinal) -> Result<(), String> {
+/// Names a Service that lags behind.
+pub fn ensure_endpoints_updated(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+) -> Result<(), PrimaryMoveWait> {
     let pod = snapshot.pod_name(primary);
     let is_lagging = |service: &String| {
         ready_endpoints(snapshot, service).is_some_and(|ready| !ready.contains(&&pod))
@@ -107,9 +111,7 @@ pub fn ensure_endpoints_updated(snapshot: &Snapshot, primary: Ordinal) -> Result
         .and_then(|mut by_ordinal| by_ordinal.remove(&primary)?.into_iter().find(is_lagging));
 
     lagging_service.map_or(Ok(()), |service| {
-        Err(format!(
-            "{pod} is not a ready endpoint of Service {service} yet"
-        ))
+        Err(PrimaryMoveWait::EndpointNotReady { pod, service })
     })
 }
 
@@ -130,7 +132,10 @@ impl PrimaryMove {
     ///
     /// # Errors
     /// The Services could not be read.
-    pub fn repoint_services_step(&self, snapshot: &Snapshot) -> Result<Option<Step>, String> {
+    pub fn repoint_services_step(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Option<Step>, PrimaryMoveWait> {
         let services = self.services_to_repoint(snapshot)?;
         if services.is_empty()
             && pending_label_changes(snapshot, self.role_label.as_ref(), self.from, self.to)
@@ -167,9 +172,9 @@ impl PrimaryMove {
     ///
     /// # Errors
     /// The Services could not be read.
-    pub fn services_to_repoint(&self, snapshot: &Snapshot) -> Result<Vec<String>, String> {
-        let selecting_old_primary = primary_services(snapshot, self.from)
-            .map_err(|why| format!("the Services could not be read: {why}"))?;
+    pub fn services_to_repoint(&self, snapshot: &Snapshot) -> Result<Vec<String>, PrimaryMoveWait> {
+        let selecting_old_primary =
+            primary_services(snapshot, self.from).map_err(PrimaryMoveWait::ServicesUnknown)?;
         Ok(self
             .services
             .iter()

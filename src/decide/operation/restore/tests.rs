@@ -35,11 +35,7 @@ const IN_PLACE_STEP_IDS: [&str; 4] = [
     "open for writes",
 ];
 
-fn try_begin_restore(
-    snapshot: &Snapshot,
-    file: &str,
-    version: &str,
-) -> Result<NewOperation, String> {
+fn restore_intent(file: &str, version: &str) -> Intent {
     let mut backup = BackupDescription {
         method: BackupCreationMethod::Logical,
         ..physical_backup_of_db_1()
@@ -59,10 +55,11 @@ fn try_begin_restore(
         situation: Ok(build_situation(file, RestoreSelection::default()).unwrap()),
     };
 
-    let describe =
-        |refusal: Refusal| format!("{} {}", refusal.rule.code, refusal.evidence.join("; "));
-    testing::try_begin_operation(&Intent::LogicalRestore(Box::new(request)), snapshot)
-        .map_err(|why| why.map_or_else(|why| why, describe))
+    Intent::LogicalRestore(Box::new(request))
+}
+
+fn begin_test_restore(snapshot: &Snapshot, file: &str, version: &str) -> NewOperation {
+    testing::begin_test_operation(&restore_intent(file, version), snapshot)
 }
 
 fn next_step_ids(restore: &NewOperation, snapshot: &Snapshot) -> Vec<String> {
@@ -90,7 +87,7 @@ fn complete_next_step(restore: &mut NewOperation, snapshot: &Snapshot, result: R
 fn a_dump_is_staged_also_while_a_member_is_down() {
     let mut snapshot = healthy_galera();
     make_unresponsive(&mut snapshot, 2);
-    let mut restore = try_begin_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6").unwrap();
+    let mut restore = begin_test_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6");
 
     for done in 0..=STAGED_STEP_IDS.len() {
         assert_eq!(next_step_ids(&restore, &snapshot), STAGED_STEP_IDS[done..]);
@@ -112,7 +109,7 @@ fn a_rejected_dump_is_reverted_as_far_as_it_came() {
             "the swap was reverted",
         ),
     ] {
-        let mut restore = try_begin_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6").unwrap();
+        let mut restore = begin_test_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6");
         for _ in 0..accepted {
             complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
         }
@@ -130,7 +127,7 @@ fn a_rejected_dump_is_reverted_as_far_as_it_came() {
 #[test]
 fn a_new_primary_without_the_staged_tables_gets_them_again() {
     let snapshot = healthy_replication();
-    let mut restore = try_begin_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6").unwrap();
+    let mut restore = begin_test_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6");
     complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
     complete_next_step(
         &mut restore,
@@ -153,7 +150,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
             dump: None,
             databases: Vec::new(),
         };
-        let mut restore = try_begin_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6").unwrap();
+        let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
         assert_eq!(
             restore.restoring().writable_servers,
             writable.clone().map(Ordinal).collect()
@@ -207,12 +204,11 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
 #[test]
 fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
     let mut snapshot = healthy_replication();
-    let mut restore = try_begin_restore(
+    let mut restore = begin_test_restore(
         &snapshot,
         "USE shop; UPDATE orders SET id = id + 1;",
         "10.11.6",
-    )
-    .unwrap();
+    );
     server_report_mut(&mut snapshot, 0).read_only = true;
     restore.restoring().has_load_begun = true;
     restore.restoring().saved = Some(SavedDatabases {
@@ -228,9 +224,11 @@ fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
 #[test]
 fn what_cannot_be_loaded_is_refused() {
     let refusal = |snapshot: &Snapshot, version| {
-        try_begin_restore(snapshot, UNSTAGEABLE_SCRIPT, version)
-            .err()
-            .unwrap()
+        let intent = restore_intent(UNSTAGEABLE_SCRIPT, version);
+        match testing::try_begin_operation(&intent, snapshot).unwrap_err() {
+            Ok(refusal) => format!("{} {}", refusal.rule.code, refusal.evidence.join("; ")),
+            Err(why) => why,
+        }
     };
     assert!(refusal(&healthy_replication(), "12.3.1").starts_with("MDB803"));
 
@@ -261,7 +259,7 @@ fn what_cannot_be_loaded_is_refused() {
 #[test]
 fn the_servers_that_respond_are_made_writable_without_the_others() {
     let mut snapshot = healthy_galera();
-    let mut restore = try_begin_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6").unwrap();
+    let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
     restore.restoring().has_load_begun = true;
     restore.restoring().is_loaded = true;
     for ordinal in [0, 1] {

@@ -8,7 +8,8 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::{
-    ReplicationProgress, WRITE_OUTAGE_TIMEOUT, replication_progress, why_cannot_replicate_from,
+    PrimaryMoveWait, ReplicationProgress, WRITE_OUTAGE_TIMEOUT, replication_progress,
+    why_cannot_replicate_from,
 };
 use crate::decide::primary_services::single_pod_services;
 use crate::decide::refusal::Refusal;
@@ -160,8 +161,11 @@ pub fn decide_attaching_replicas(snapshot: &Snapshot, primary: Ordinal) -> Decis
 /// Checks that every server that was pointed to the primary replicates from it.
 ///
 /// # Errors
-/// Names a server that does not. The text follows "waiting: ".
-pub fn ensure_attached_replicate(snapshot: &Snapshot, primary: Ordinal) -> Result<(), String> {
+/// Names a server that does not.
+pub fn ensure_attached_replicate(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+) -> Result<(), PrimaryMoveWait> {
     let others = snapshot
         .expected_members()
         .map(|(ordinal, _)| ordinal)
@@ -185,7 +189,7 @@ pub fn attach_steps(
     snapshot: &Snapshot,
     primary: Ordinal,
     detached: &[(Ordinal, String)],
-) -> Result<Vec<Step>, String> {
+) -> Result<Vec<Step>, PrimaryMoveWait> {
     let mut unattached = find_unattached_servers(snapshot, primary);
     unattached.retain(|candidate| {
         detached
@@ -202,8 +206,8 @@ pub fn attach_steps(
         .map(|candidate| candidate.ordinal)
         .collect();
 
-    let mut services_by_pod = single_pod_services(snapshot)
-        .map_err(|why| format!("the Services could not be read: {why}"))?;
+    let mut services_by_pod =
+        single_pod_services(snapshot).map_err(PrimaryMoveWait::ServicesUnknown)?;
     let primary_move = |from: Ordinal, services: Vec<String>| PrimaryMove {
         has_begun_promotion: true,
         ..PrimaryMove::new(from, primary).with_services(snapshot, services)

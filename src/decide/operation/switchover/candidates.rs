@@ -5,10 +5,10 @@ use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::replica_lag_seconds;
 use crate::decide::operation::plan::action::PrimaryMove;
 use crate::decide::operation::primary_move::{
-    PromotionObstacle, find_absent_replicas, own_errant_transactions, replica_repair_commands,
-    why_data_may_differ,
+    PrimaryMoveError, PromotionObstacle, find_absent_replicas, own_errant_transactions,
+    replica_repair_commands, why_data_may_differ,
 };
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
@@ -17,47 +17,41 @@ use crate::model::snapshot::Snapshot;
 
 use super::{SwitchoverRequest, promotion_refusal};
 
-/// Chooses the requested server, or else the eligible replica with the least lag. The inner `Err`
-/// says why none can be promoted.
+/// Chooses the requested server, or else the eligible replica with the least lag.
 ///
 /// # Errors
-/// A required fact is not known.
+/// No server can be promoted, or a required fact is not known.
 pub fn choose_new_primary(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Option<Ordinal>,
     request: &SwitchoverRequest,
-) -> Result<Result<Ordinal, Refusal>, Why> {
+) -> Result<Ordinal, CheckFailure> {
     let obstacle_of = |to: Ordinal| -> Result<Option<PromotionObstacle>, Why> {
         candidate_obstacle(snapshot, from, to, request.has_external_routing)
     };
+    let refuse = |to: Ordinal, obstacle: &PromotionObstacle| {
+        CheckFailure::Refused(promotion_refusal(
+            snapshot,
+            Goal::Switchover,
+            (from, to),
+            obstacle,
+        ))
+    };
+
     if let Some(to) = to {
-        return Ok(obstacle_of(to)?.map_or(Ok(to), |obstacle| {
-            Err(promotion_refusal(
-                snapshot,
-                Goal::Switchover,
-                (from, to),
-                &obstacle,
-            ))
-        }));
+        return obstacle_of(to)?.map_or(Ok(to), |obstacle| Err(refuse(to, &obstacle)));
     }
 
     let mut reasons = Vec::new();
     for ordinal in replicas_by_lag(snapshot, from) {
         match obstacle_of(ordinal)? {
-            None => return Ok(Ok(ordinal)),
+            None => return Ok(ordinal),
             Some(obstacle @ PromotionObstacle::UnfitCandidate(_)) => {
                 reasons.push(obstacle.reason().to_owned());
             }
             // This obstacle applies to every other replica as well.
-            Some(obstacle) => {
-                return Ok(Err(promotion_refusal(
-                    snapshot,
-                    Goal::Switchover,
-                    (from, ordinal),
-                    &obstacle,
-                )));
-            }
+            Some(obstacle) => return Err(refuse(ordinal, &obstacle)),
         }
     }
 
@@ -65,30 +59,24 @@ pub fn choose_new_primary(
         "no replica of {} can become the primary",
         snapshot.target.name
     );
-    Ok(Err(Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
+    Err(Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
         .with_evidence(reasons)
-        .with_commands(replica_repair_commands(snapshot, from))))
+        .with_commands(replica_repair_commands(snapshot, from))
+        .into())
 }
 
 /// The move of the primary from one server to the other. With `has_external_routing`, the user
 /// moves the clients.
-///
-/// # Errors
-/// The Services could not be read. The inner error says why the switchover is not possible.
 pub fn plan_primary_move(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
     has_external_routing: bool,
-) -> Result<Result<PrimaryMove, PromotionObstacle>, Why> {
+) -> Result<PrimaryMove, PrimaryMoveError> {
     let absent_replicas = find_absent_replicas(snapshot, from, Some(to));
     if has_external_routing {
-        Ok(PrimaryMove::without_services(
-            snapshot,
-            from,
-            to,
-            absent_replicas,
-        ))
+        PrimaryMove::without_services(snapshot, from, to, absent_replicas)
+            .map_err(PrimaryMoveError::Obstacle)
     } else {
         PrimaryMove::for_switchover(snapshot, from, to, absent_replicas)
     }
@@ -122,7 +110,11 @@ pub fn candidate_obstacle(
     has_external_routing: bool,
 ) -> Result<Option<PromotionObstacle>, Why> {
     if !manager::manager_sets_roles(snapshot) {
-        return Ok(plan_primary_move(snapshot, from, to, has_external_routing)?.err());
+        return match plan_primary_move(snapshot, from, to, has_external_routing) {
+            Ok(_) => Ok(None),
+            Err(PrimaryMoveError::Obstacle(obstacle)) => Ok(Some(obstacle)),
+            Err(PrimaryMoveError::ServicesUnknown(why)) => Err(why),
+        };
     }
 
     let both = responding_server(snapshot, to)

@@ -8,10 +8,10 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::routing;
 use crate::decide::primary_services::{primary_label, single_pod_services};
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
 use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
-use crate::model::fact::Why;
+
 use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -19,25 +19,23 @@ use crate::model::snapshot::Snapshot;
 
 use super::{Switchover, SwitchoverMethod};
 
-/// Finds the member to which a Service sends the writes. The inner `Err` refuses because there is
-/// none, or there are several.
+/// Finds the member to which a Service sends the writes.
 ///
 /// # Errors
-/// The Services could not be read.
-pub fn find_writer_member(snapshot: &Snapshot) -> Result<Result<Ordinal, Refusal>, Why> {
+/// There is no such member or more than one, or the Services could not be read.
+pub fn find_writer_member(snapshot: &Snapshot) -> Result<Ordinal, CheckFailure> {
     let name = &snapshot.target.name;
     let services = single_pod_services(snapshot)?;
     let mut members = services.keys();
 
-    Ok(match (members.next(), members.next()) {
+    match (members.next(), members.next()) {
         (Some(only), None) => Ok(*only),
         (None, _) => {
             let summary = format!(
                 "{name} is a Galera cluster: every member is writable, and no Service selects a single one"
             );
             Err(Refusal::new(&UNSUPPORTED_TOPOLOGY, summary).with_evidence([format!(
-                "Services that select a single pod by {POD_NAME_LABEL}, its ordinal or its role: none"
-            )]))
+                "Services that select a single pod by {POD_NAME_LABEL}, its ordinal or its role: none")]).into())
         }
         _ => {
             let evidence = services.iter().map(|(ordinal, names)| {
@@ -46,9 +44,10 @@ pub fn find_writer_member(snapshot: &Snapshot) -> Result<Result<Ordinal, Refusal
             let summary =
                 format!("several Services select a single member of {name}, each another one");
             Err(Refusal::new(&UNSUPPORTED_TOPOLOGY, summary)
-                .with_evidence(evidence.collect::<Vec<_>>()))
+                .with_evidence(evidence.collect::<Vec<_>>())
+                .into())
         }
-    })
+    }
 }
 
 pub fn begin_galera_switchover(

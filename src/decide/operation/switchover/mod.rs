@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::primary as rules;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
@@ -34,8 +34,8 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
 use super::primary_move::{
-    WRITE_OUTAGE_TIMEOUT, absent_replicas_note, find_absent_replicas, own_errant_transactions,
-    routing,
+    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, absent_replicas_note, find_absent_replicas,
+    own_errant_transactions, routing,
 };
 use crate::decide::goal::Goal;
 use crate::decide::manager;
@@ -209,9 +209,9 @@ pub fn begin_switchover(
         return Ok(beginning);
     }
 
-    let from = match find_current_primary(snapshot, to)? {
+    let from = match find_current_primary(snapshot, to) {
         Ok(from) => from,
-        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
     let pod = snapshot.pod_name(from);
     if let Some(expected) = request
@@ -257,39 +257,47 @@ pub fn begin_switchover(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let switchover = if manager::manager_sets_roles(snapshot) {
-        let chosen = candidates::choose_new_primary(snapshot, from, to, request)?;
-        operator::ensure_operator_can_switch(snapshot)
-            .and(chosen)
-            .map(|to| Switchover::new(from, to, SwitchoverMethod::DelegateToOperator {}))
-    } else if is_plain {
-        candidates::choose_new_primary(snapshot, from, to, request)?.map(|to| {
-            Switchover::new(
-                from,
-                to,
-                SwitchoverMethod::ReconfigureServers {
-                    has_external_routing: request.has_external_routing,
-                },
-            )
-        })
-    } else {
-        galera::begin_galera_switchover(snapshot, from, to)
+    let mut switchover = match choose_switchover(snapshot, from, to, request) {
+        Ok(switchover) => switchover,
+        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
+    if Topology::from_snapshot(snapshot) == Topology::Galera {
+        switchover.drain = request.drain_seconds.map(|timeout_seconds| ClientDrain {
+            timeout_seconds,
+            is_done: false,
+        });
+    }
 
-    Ok(match switchover {
-        Ok(mut switchover) => {
-            let is_galera = Topology::from_snapshot(snapshot) == Topology::Galera;
-            switchover.drain = request
-                .drain_seconds
-                .filter(|_| is_galera)
-                .map(|timeout_seconds| ClientDrain {
-                    timeout_seconds,
-                    is_done: false,
-                });
-            BeginDecision::from_snapshot(snapshot, switchover)
+    Ok(BeginDecision::from_snapshot(snapshot, switchover))
+}
+
+/// Chooses the new primary, and the method that suits the cluster.
+fn choose_switchover(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Option<Ordinal>,
+    request: &SwitchoverRequest,
+) -> Result<Switchover, CheckFailure> {
+    if manager::manager_sets_roles(snapshot) {
+        // An unknown fact is reported first, then the operator's refusal, then the candidate's.
+        let chosen = candidates::choose_new_primary(snapshot, from, to, request);
+        if !matches!(chosen, Err(CheckFailure::Unknown(_))) {
+            operator::ensure_operator_can_switch(snapshot)?;
         }
-        Err(refusal) => BeginDecision::Refuse(refusal),
-    })
+        Ok(Switchover::new(
+            from,
+            chosen?,
+            SwitchoverMethod::DelegateToOperator {},
+        ))
+    } else if is_plain_replication(snapshot) {
+        let to = candidates::choose_new_primary(snapshot, from, to, request)?;
+        let method = SwitchoverMethod::ReconfigureServers {
+            has_external_routing: request.has_external_routing,
+        };
+        Ok(Switchover::new(from, to, method))
+    } else {
+        Ok(galera::begin_galera_switchover(snapshot, from, to)?)
+    }
 }
 
 /// The ordinal of the pod that the user names.
@@ -317,14 +325,14 @@ fn resolve_requested_pod(
 }
 
 /// Finds the current primary. Among independent servers, it is the writable one that the user
-/// names. The inner `Err` refuses because there is none.
+/// names.
 ///
 /// # Errors
-/// A required fact is not known.
+/// There is no primary, or a required fact is not known.
 fn find_current_primary(
     snapshot: &Snapshot,
     requested: Option<Ordinal>,
-) -> Result<Result<Ordinal, Refusal>, Why> {
+) -> Result<Ordinal, CheckFailure> {
     let topology = Topology::from_snapshot(snapshot);
     let is_eligible = |ordinal: &Ordinal| {
         let is_writable_source = responding_server(snapshot, *ordinal)
@@ -332,30 +340,28 @@ fn find_current_primary(
         is_writable_source && !manager::manager_sets_roles(snapshot)
     };
 
-    Ok(match topology {
+    match topology {
         Topology::Replication {
             primary: Primary::Pod(primary),
         } => Ok(primary),
         Topology::Galera => match operator::operator_reported_primary(snapshot) {
             Some(primary) => Ok(primary),
-            None => galera::find_writer_member(snapshot)?,
+            None => galera::find_writer_member(snapshot),
         },
         Topology::Unknown { .. }
         | Topology::Replication {
             primary: Primary::Unclear,
-        } => {
-            return Err(Why::Failed(
-                "it is unknown which server is the primary: too few servers respond".to_owned(),
-            ));
-        }
+        } => Err(CheckFailure::Unknown(Why::Failed(
+            "it is unknown which server is the primary: too few servers respond".to_owned(),
+        ))),
         Topology::Independent => requested
             .filter(is_eligible)
-            .ok_or_else(|| no_primary_refusal(snapshot, &topology)),
+            .ok_or_else(|| no_primary_refusal(snapshot, &topology).into()),
         Topology::Single
         | Topology::Replication {
             primary: Primary::Outside { .. } | Primary::Ambiguous(_),
-        } => Err(no_primary_refusal(snapshot, &topology)),
-    })
+        } => Err(no_primary_refusal(snapshot, &topology).into()),
+    }
 }
 
 impl Switchover {
@@ -520,7 +526,9 @@ impl Procedure for Switchover {
         aborting: bool,
     ) -> Result<(), String> {
         match &self.primary_move {
-            Some(primary_move) if !aborting => primary_move.ensure_no_new_writes(first, second),
+            Some(primary_move) if !aborting => {
+                Ok(primary_move.ensure_no_new_writes(first, second)?)
+            }
             // The old primary has every transaction, and depends on no other server.
             _ => Ok(()),
         }
@@ -663,7 +671,7 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
             .target_formation(snapshot)
             .and_then(|formation| formation.verify_healthy(snapshot, &switchover.absent_replicas));
         let health =
-            health.and_then(|()| routing::ensure_endpoints_updated(snapshot, switchover.to));
+            health.and_then(|()| Ok(routing::ensure_endpoints_updated(snapshot, switchover.to)?));
         return Ok(health.map_or_else(
             |why| wait_decision(why, CONVERGENCE_TIMEOUT),
             |()| Decision::Done,
@@ -682,35 +690,34 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
 
     let from = switchover.from;
     let to = switchover.to;
-    Ok(
-        match candidates::plan_primary_move(snapshot, from, to, has_external_routing)? {
-            Err(obstacle) => Decision::Refuse(promotion_refusal(
-                snapshot,
-                Goal::Switchover,
-                (from, to),
-                &obstacle,
-            )),
-            Ok(primary_move) => match primary_move.remaining_steps(snapshot) {
-                Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
-                Ok(remaining) => {
-                    let mut steps = vec![primary_move.begin_step(snapshot)];
-                    steps.extend(remaining);
-                    let mut notes = vec![primary_move.switchover_note(snapshot)];
-                    notes.extend(absent_replicas_note(
-                        snapshot,
-                        from,
-                        to,
-                        &primary_move.absent_replicas,
-                    ));
-                    Decision::Proceed(Plan {
-                        steps,
-                        notes,
-                        ..Plan::default()
-                    })
-                }
-            },
-        },
-    )
+    let primary_move = match candidates::plan_primary_move(snapshot, from, to, has_external_routing)
+    {
+        Ok(primary_move) => primary_move,
+        Err(PrimaryMoveError::ServicesUnknown(why)) => return Err(why),
+        Err(PrimaryMoveError::Obstacle(obstacle)) => {
+            let refusal = promotion_refusal(snapshot, Goal::Switchover, (from, to), &obstacle);
+            return Ok(Decision::Refuse(refusal));
+        }
+    };
+
+    let mut steps = vec![primary_move.begin_step(snapshot)];
+    match primary_move.remaining_steps(snapshot) {
+        Ok(remaining) => steps.extend(remaining),
+        Err(why) => return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT)),
+    }
+
+    let mut notes = vec![primary_move.switchover_note(snapshot)];
+    notes.extend(absent_replicas_note(
+        snapshot,
+        from,
+        to,
+        &primary_move.absent_replicas,
+    ));
+    Ok(Decision::Proceed(Plan {
+        steps,
+        notes,
+        ..Plan::default()
+    }))
 }
 
 /// The next step of an abort: the old server becomes the primary again, unless the new one may

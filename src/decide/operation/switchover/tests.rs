@@ -3,7 +3,7 @@ use crate::decide::operation::checks::operator_primary::{
     LOWERED_SEMI_SYNC_TIMEOUT_MS, restore_semi_sync_timeout_step,
 };
 use crate::decide::operation::lifecycle::intent::Intent;
-use crate::decide::operation::testing::{NewOperation, try_begin_operation};
+use crate::decide::operation::testing::{NewOperation, begin_test_operation, try_begin_operation};
 use crate::model::fact::Fact;
 use crate::model::gitops::GitOps;
 use crate::model::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
@@ -29,34 +29,44 @@ fn with_service_selecting(mut snapshot: Snapshot, pod: &str) -> Snapshot {
     snapshot
 }
 
-fn try_begin_switchover(
-    snapshot: &Snapshot,
-    request: SwitchoverRequest,
-) -> Result<NewOperation, String> {
-    let describe = |refusal: Refusal| {
-        format!(
+fn switchover_intent(request: SwitchoverRequest) -> Intent {
+    Intent::Switchover(SwitchoverRequest {
+        max_lag_seconds: 1,
+        ..request
+    })
+}
+
+fn begin_test_switchover(snapshot: &Snapshot, request: SwitchoverRequest) -> NewOperation {
+    begin_test_operation(&switchover_intent(request), snapshot)
+}
+
+/// The code, summary and evidence of the refusal, or another reason why no switchover begins.
+fn why_not_begun(snapshot: &Snapshot, request: SwitchoverRequest) -> String {
+    match try_begin_operation(&switchover_intent(request), snapshot).unwrap_err() {
+        Ok(refusal) => format!(
             "{} {} {}",
             refusal.rule.code,
             refusal.summary,
             refusal.evidence.join("; ")
-        )
-    };
-    try_begin_operation(
-        &Intent::Switchover(SwitchoverRequest {
-            max_lag_seconds: 1,
-            ..request
-        }),
-        snapshot,
-    )
-    .map_err(|why| why.map_or_else(|why| why, describe))
+        ),
+        Err(why) => why,
+    }
 }
 
-fn next_step_ids(snapshot: &Snapshot, operation: &NewOperation) -> Result<Vec<String>, String> {
+fn next_step_ids(snapshot: &Snapshot, operation: &NewOperation) -> Vec<String> {
     match operation.decide_next(snapshot).unwrap() {
-        Decision::Proceed(plan) => Ok(plan.steps.into_iter().map(|step| step.id).collect()),
-        Decision::Done => Ok(Vec::new()),
-        Decision::Wait { why, .. } => Err(why),
-        Decision::Refuse(refusal) => Err(refusal.summary),
+        Decision::Proceed(plan) => plan.steps.into_iter().map(|step| step.id).collect(),
+        Decision::Done => Vec::new(),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// What the operation waits for, or the summary of its refusal.
+fn why_no_next_step(snapshot: &Snapshot, operation: &NewOperation) -> String {
+    match operation.decide_next(snapshot).unwrap() {
+        Decision::Wait { why, .. } => why,
+        Decision::Refuse(refusal) => refusal.summary,
+        other => panic!("{other:?}"),
     }
 }
 
@@ -64,29 +74,27 @@ fn next_step_ids(snapshot: &Snapshot, operation: &NewOperation) -> Result<Vec<St
 fn the_eligible_replica_with_the_least_lag_is_chosen() {
     let snapshot = with_service_selecting(healthy_replication(), "db-0");
     let chosen = |snapshot: &Snapshot| {
-        try_begin_switchover(snapshot, SwitchoverRequest::default())
-            .map(|mut operation| operation.switchover().to.0)
+        begin_test_switchover(snapshot, SwitchoverRequest::default())
+            .switchover()
+            .to
+            .0
     };
-    assert_eq!(chosen(&snapshot), Ok(1));
+    assert_eq!(chosen(&snapshot), 1);
 
     let mut behind = snapshot.clone();
     server_report_mut(&mut behind, 1).channels[0].lag_seconds = Some(1);
-    assert_eq!(chosen(&behind), Ok(2));
+    assert_eq!(chosen(&behind), 2);
 
     let mut unlogged = behind.clone();
     server_report_mut(&mut unlogged, 2)
         .binlog
         .logs_replica_updates = false;
-    assert_eq!(
-        chosen(&unlogged),
-        Ok(1),
-        "no server could replicate from db-2"
-    );
+    assert_eq!(chosen(&unlogged), 1, "no server could replicate from db-2");
 
     server_report_mut(&mut unlogged, 1)
         .binlog
         .logs_replica_updates = false;
-    let refusal = chosen(&unlogged).unwrap_err();
+    let refusal = why_not_begun(&unlogged, SwitchoverRequest::default());
     assert!(
         refusal.starts_with("MDB794")
             && refusal.contains("db-1 does not log")
@@ -94,17 +102,17 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
         "{refusal}"
     );
 
-    let switch_to = |pod: &str| {
-        try_begin_switchover(
-            &snapshot,
-            SwitchoverRequest {
-                to: Some(pod.to_owned()),
-                ..SwitchoverRequest::default()
-            },
-        )
+    let request_for = |pod: &str| SwitchoverRequest {
+        to: Some(pod.to_owned()),
+        ..SwitchoverRequest::default()
     };
-    assert_eq!(switch_to("db-2").unwrap().switchover().to, Ordinal(2));
-    assert!(switch_to("db-0").unwrap_err().contains("already"));
+    assert_eq!(
+        begin_test_switchover(&snapshot, request_for("db-2"))
+            .switchover()
+            .to,
+        Ordinal(2)
+    );
+    assert!(why_not_begun(&snapshot, request_for("db-0")).contains("already"));
 }
 
 #[test]
@@ -113,20 +121,16 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
     for ordinal in 0..3 {
         server_report_mut(&mut snapshot, ordinal).semi_sync_timeout_ms = Some(10_000);
     }
-    let mut operation = try_begin_switchover(&snapshot, SwitchoverRequest::default()).unwrap();
+    let mut operation = begin_test_switchover(&snapshot, SwitchoverRequest::default());
     assert_eq!(
-        next_step_ids(&snapshot, &operation).unwrap(),
+        next_step_ids(&snapshot, &operation),
         ["make db-1 the primary"]
     );
 
     server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
     operation.switchover().is_moved = true;
     operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(1));
-    assert!(
-        next_step_ids(&snapshot, &operation)
-            .unwrap_err()
-            .contains("has not made db-1 the primary yet")
-    );
+    assert!(why_no_next_step(&snapshot, &operation).contains("has not made db-1 the primary yet"));
 
     // The operator has no deadline of its own.
     let switchover = operation.switchover().clone();
@@ -146,7 +150,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
         None
     );
     assert!(
-        next_step_ids(&snapshot, &operation).is_err(),
+        !why_no_next_step(&snapshot, &operation).is_empty(),
         "the others do not replicate from it yet"
     );
 
@@ -164,21 +168,14 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
 
     // The plugin was killed before it restored the variable.
     assert_eq!(
-        next_step_ids(&snapshot, &operation).unwrap(),
+        next_step_ids(&snapshot, &operation),
         ["restore rpl_semi_sync_master_timeout of db-1"]
     );
     server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(10_000);
-    assert_eq!(
-        next_step_ids(&snapshot, &operation).unwrap(),
-        Vec::<String>::new()
-    );
+    assert_eq!(next_step_ids(&snapshot, &operation), Vec::<String>::new());
 
     operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(2));
-    assert!(
-        next_step_ids(&snapshot, &operation)
-            .unwrap_err()
-            .contains("another client chose a primary")
-    );
+    assert!(why_no_next_step(&snapshot, &operation).contains("another client chose a primary"));
 }
 
 /// `replication.semiSyncAckTimeout` may be as short.
@@ -261,39 +258,33 @@ fn a_service_from_a_repository_is_not_pointed_elsewhere_unless_that_is_paused() 
         .iter_mut()
         .for_each(|service| service.gitops = Some(GitOps::Argo("shop".to_owned())));
 
-    let why = try_begin_switchover(&snapshot, SwitchoverRequest::default()).unwrap_err();
+    let why = why_not_begun(&snapshot, SwitchoverRequest::default());
     assert!(why.contains("MDB703"), "{why}");
-    assert!(
-        try_begin_switchover(
-            &snapshot,
-            SwitchoverRequest {
-                has_external_routing: true,
-                ..SwitchoverRequest::default()
-            }
-        )
-        .is_ok()
-    );
+    let request = SwitchoverRequest {
+        has_external_routing: true,
+        ..SwitchoverRequest::default()
+    };
+    assert!(try_begin_operation(&switchover_intent(request), &snapshot).is_ok());
 }
 
 #[test]
 fn a_galera_switchover_repoints_the_writer_service() {
     let snapshot = with_service_selecting(healthy_galera(), "db-1");
-    let operation = try_begin_switchover(
+    let operation = begin_test_switchover(
         &snapshot,
         SwitchoverRequest {
             to: Some("db-2".to_owned()),
             ..SwitchoverRequest::default()
         },
-    )
-    .unwrap();
+    );
     assert_eq!(
-        next_step_ids(&snapshot, &operation).unwrap(),
+        next_step_ids(&snapshot, &operation),
         ["lead clients to db-2"]
     );
 
     let mut moved = with_service_selecting(healthy_galera(), "db-2");
     assert_eq!(
-        next_step_ids(&moved, &operation).unwrap_err(),
+        why_no_next_step(&moved, &operation),
         "db-2 is not a ready endpoint of Service db-sql yet"
     );
 
@@ -303,22 +294,14 @@ fn a_galera_switchover_repoints_the_writer_service() {
         ..Default::default()
     };
     moved.objects.endpoint_slices = Fact::Known(vec![slice]);
-    assert_eq!(
-        next_step_ids(&moved, &operation).unwrap(),
-        Vec::<String>::new()
-    );
+    assert_eq!(next_step_ids(&moved, &operation), Vec::<String>::new());
 
     assert!(
-        try_begin_switchover(&healthy_galera(), SwitchoverRequest::default())
-            .unwrap_err()
+        why_not_begun(&healthy_galera(), SwitchoverRequest::default())
             .contains("every member is writable")
     );
     let two = with_service_selecting(with_service_selecting(healthy_galera(), "db-1"), "db-0");
-    assert!(
-        try_begin_switchover(&two, SwitchoverRequest::default())
-            .unwrap_err()
-            .contains("several Services")
-    );
+    assert!(why_not_begun(&two, SwitchoverRequest::default()).contains("several Services"));
 }
 
 /// The operator would promote such a replica.
@@ -327,8 +310,7 @@ fn an_operator_is_not_given_a_replica_with_other_data() {
     let mut snapshot = operator_managed_replication();
     server_report_mut(&mut snapshot, 1).channels[0].delay_seconds = 600;
     assert_eq!(
-        try_begin_switchover(&snapshot, SwitchoverRequest::default())
-            .unwrap()
+        begin_test_switchover(&snapshot, SwitchoverRequest::default())
             .switchover()
             .to,
         Ordinal(2)
@@ -336,7 +318,7 @@ fn an_operator_is_not_given_a_replica_with_other_data() {
 
     let id = server_report_mut(&mut snapshot, 2).server_id;
     server_report_mut(&mut snapshot, 2).gtid.binlog_state = format!("0-{id}-3515").parse().unwrap();
-    let why = try_begin_switchover(&snapshot, SwitchoverRequest::default()).unwrap_err();
+    let why = why_not_begun(&snapshot, SwitchoverRequest::default());
     assert!(
         why.contains("db-1 has a replication delay")
             && why.contains("db-2 has transactions that db-0 lacks"),

@@ -35,13 +35,18 @@ fn selected_pod_mut(snapshot: &mut Snapshot) -> &mut String {
 }
 
 pub(super) fn move_to_db1(snapshot: &Snapshot) -> Result<PrimaryMove, PromotionObstacle> {
-    PrimaryMove::for_switchover(snapshot, Ordinal(0), Ordinal(1), BTreeSet::new()).unwrap()
+    PrimaryMove::for_switchover(snapshot, Ordinal(0), Ordinal(1), BTreeSet::new()).map_err(
+        |error| match error {
+            PrimaryMoveError::Obstacle(obstacle) => obstacle,
+            PrimaryMoveError::ServicesUnknown(why) => panic!("{why}"),
+        },
+    )
 }
 
 pub(super) fn remaining_step_ids(
     primary_move: &PrimaryMove,
     snapshot: &Snapshot,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, PrimaryMoveWait> {
     primary_move
         .remaining_steps(snapshot)
         .map(|steps| steps.into_iter().map(|step| step.id).collect())
@@ -222,6 +227,7 @@ fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
         primary_move
             .ensure_no_new_writes(&snapshot, &later)
             .unwrap_err()
+            .to_string()
             .contains("still writes on db-0")
     );
     assert_eq!(primary_move.ensure_no_new_writes(&later, &later), Ok(()));
@@ -239,6 +245,7 @@ fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
     assert!(
         remaining_step_ids(&primary_move, &snapshot)
             .unwrap_err()
+            .to_string()
             .contains("db-0 has transactions that db-1 lacks")
     );
 }
@@ -254,7 +261,9 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
             let server = server_report_mut(&mut snapshot, ordinal);
             (server.gtid.slave_pos, server.gtid.binlog_pos) =
                 (position.parse().unwrap(), position.parse().unwrap());
-            let why = remaining_step_ids(&primary_move, &snapshot).unwrap_err();
+            let why = remaining_step_ids(&primary_move, &snapshot)
+                .unwrap_err()
+                .to_string();
             assert_eq!(
                 why,
                 format!("db-{ordinal} has not applied all that db-0 has written")
@@ -266,6 +275,7 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
     assert!(
         remaining_step_ids(&primary_move, &snapshot)
             .unwrap_err()
+            .to_string()
             .contains("is not known"),
         "an empty position proves nothing"
     );
@@ -281,6 +291,7 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
     assert!(
         remaining_step_ids(&primary_move, &both_writable)
             .unwrap_err()
+            .to_string()
             .contains("are both writable")
     );
 }
@@ -296,7 +307,9 @@ fn a_server_that_was_told_to_replicate_is_waited_for() {
 
     server_report_mut(&mut snapshot, 0).channels[0].io_thread = IoThreadState::Connecting;
     assert_eq!(
-        remaining_step_ids(&primary_move, &snapshot).unwrap_err(),
+        remaining_step_ids(&primary_move, &snapshot)
+            .unwrap_err()
+            .to_string(),
         "db-0 does not replicate from db-1 yet"
     );
 
@@ -399,6 +412,7 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
     assert!(
         remaining_step_ids(&primary_move, &written)
             .unwrap_err()
+            .to_string()
             .contains("gtid_current_pos of db-0")
     );
 
@@ -411,10 +425,10 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
 
     let mut without_services = cluster_with_primary_service();
     without_services.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
-    assert!(
-        PrimaryMove::for_switchover(&without_services, Ordinal(0), Ordinal(1), BTreeSet::new())
-            .is_err()
-    );
+    assert!(matches!(
+        PrimaryMove::for_switchover(&without_services, Ordinal(0), Ordinal(1), BTreeSet::new()),
+        Err(PrimaryMoveError::ServicesUnknown(_))
+    ));
 }
 
 /// The command was killed after it made the primary read-only, and another server was promoted by
@@ -457,11 +471,13 @@ fn no_server_is_made_writable_while_another_one_is() {
         primary_move
             .abort_steps(&other_promoted, &begun_steps)
             .unwrap_err()
+            .to_string()
             .contains("db-2 is writable, so db-0 must not")
     );
     assert!(
         remaining_step_ids(&primary_move, &other_promoted)
             .unwrap_err()
+            .to_string()
             .contains("db-2 is writable, so db-1 must not")
     );
     assert_eq!(
@@ -561,6 +577,7 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
     assert!(
         remaining_step_ids(&primary_move, &snapshot)
             .unwrap_err()
+            .to_string()
             .contains("`operation abort`")
     );
     assert_eq!(

@@ -5,7 +5,7 @@ use uuid::Uuid;
 use crate::decide::backup::logs::ReplayBase;
 use crate::decide::manager;
 use crate::decide::operation::checks::standby::standby_refusal;
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::route::MemberTraffic;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
@@ -24,6 +24,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 use crate::model::version::Version;
 
+use super::obstacle::PhysicalRestoreObstacle;
 use super::starting::FormerRoles;
 use crate::decide::operation::plan::physical_restore::{RestorePoint, RestoreVolumes};
 
@@ -66,14 +67,13 @@ pub(super) fn examine_restore_target(
     request: &PhysicalRestoreRequest,
     snapshot: &Snapshot,
     stopped: Option<&ClusterStopRecord>,
-) -> Result<Result<PhysicalRestoreTarget, Refusal>, Why> {
+) -> Result<PhysicalRestoreTarget, CheckFailure> {
     let name = &snapshot.target.name;
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let claims: Vec<&str> = snapshot
         .objects
         .claims
         .known()
-        .map_err(Clone::clone)?
+        .map_err(Why::clone)?
         .iter()
         .map(|claim| claim.name.as_str())
         .collect();
@@ -83,107 +83,114 @@ pub(super) fn examine_restore_target(
         .values()
         .filter_map(|member| member.server.known().err());
     if let Some(why) = unknown_reasons.find(|why| matches!(why, Why::Forbidden(_))) {
-        return Err(why.clone());
+        return Err(why.clone().into());
     }
     if let Some(refusal) = standby_refusal(snapshot) {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
 
-    let examine = || {
-        // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
-        let known_sizes = [
-            Some(current.replicas),
-            stopped.map(|stopped| stopped.original_range.replicas),
-            manager::declared_members(snapshot),
-        ];
-        let range = match (
-            known_sizes
-                .into_iter()
-                .flatten()
-                .find(|members| *members > 0),
-            request.members,
-        ) {
-            (Some(known), Some(given)) if known != given => {
-                return Err(format!("it has {known} members: leave out --replicas"));
-            }
-            (known, given) => current.with_replicas(
-                known
-                    .or(given)
-                    .ok_or("it is scaled to 0: give its number of members with --replicas")?,
-            ),
-        };
+    let summary = format!("the files of {name} cannot be replaced by those of this backup");
+    describe_target(request, snapshot, stopped, &claims).map_err(|why| {
+        Refusal::new(&rules::NOT_REPLACEABLE, summary)
+            .with_evidence([why.to_string()])
+            .into()
+    })
+}
 
-        ensure_reachable_or_down(snapshot)?;
-        let RestorePoint { backup, until, .. } = &request.point;
-        until
-            .map(|until| ReplayBase::for_target_time(backup, until, snapshot.taken_at))
-            .transpose()
-            .map_err(|error| error.to_string())?;
-
-        let data_claims = range
-            .ordinals()
-            .map(|ordinal| Ok((ordinal, replaceable_data_claim(snapshot, ordinal, &claims)?)))
-            .collect::<Result<_, String>>()?;
-        let servers = || {
-            range
-                .ordinals()
-                .filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
-        };
-        servers().try_for_each(|(ordinal, server)| {
-            ensure_backup_fits_server(backup, &snapshot.pod_name(ordinal), server)
-        })?;
-
-        let (is_galera, primary) = if stopped.is_some() {
-            (true, None)
-        } else {
-            detect_galera_or_primary(snapshot, range)?
-        };
-        let writable_servers = servers()
-            .filter(|(_, server)| !server.read_only)
-            .map(|(ordinal, _)| ordinal)
-            .collect();
-        let serving_primary =
-            choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
-                .ok()
-                .map(|choice| choice.ordinal);
-        let datadir = snapshot
-            .server_folders(Ordinal(range.start))
-            .swap_remove(0)
-            .path;
-
-        Ok(PhysicalRestoreTarget {
-            range,
-            volumes: RestoreVolumes {
-                stateful_set: name.clone(),
-                restore_id: snapshot.taken_at.strftime("%Y%m%dt%H%M%S").to_string(),
-                datadir,
-                data_claims,
-                member_traffic: MemberTraffic::from_snapshot(snapshot),
-            },
-            roles: FormerRoles {
-                is_galera,
-                state_uuid: request.state_uuid,
-                primary,
-                writable_servers,
-            },
-            accounts_source: serving_primary.or_else(|| {
-                servers()
-                    .find(|(_, server)| server.galera.is_none())
-                    .map(|(ordinal, _)| ordinal)
-            }),
-        })
+/// Collects the members, volumes and roles that the restore replaces. `claims` are the names of the
+/// existing PVCs.
+fn describe_target(
+    request: &PhysicalRestoreRequest,
+    snapshot: &Snapshot,
+    stopped: Option<&ClusterStopRecord>,
+    claims: &[&str],
+) -> Result<PhysicalRestoreTarget, PhysicalRestoreObstacle> {
+    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
+    let known_sizes = [
+        Some(current.replicas),
+        stopped.map(|stopped| stopped.original_range.replicas),
+        manager::declared_members(snapshot),
+    ];
+    let range = match (
+        known_sizes
+            .into_iter()
+            .flatten()
+            .find(|members| *members > 0),
+        request.members,
+    ) {
+        (Some(known), Some(given)) if known != given => {
+            return Err(PhysicalRestoreObstacle::OtherMemberCount { known });
+        }
+        (known, given) => current.with_replicas(
+            known
+                .or(given)
+                .ok_or(PhysicalRestoreObstacle::UnknownMemberCount)?,
+        ),
     };
 
-    let summary = format!("the files of {name} cannot be replaced by those of this backup");
-    Ok(
-        examine()
-            .map_err(|why| Refusal::new(&rules::NOT_REPLACEABLE, summary).with_evidence([why])),
-    )
+    ensure_reachable_or_down(snapshot)?;
+    let RestorePoint { backup, until, .. } = &request.point;
+    until
+        .map(|until| ReplayBase::for_target_time(backup, until, snapshot.taken_at))
+        .transpose()?;
+
+    let data_claims = range
+        .ordinals()
+        .map(|ordinal| Ok((ordinal, replaceable_data_claim(snapshot, ordinal, claims)?)))
+        .collect::<Result<_, PhysicalRestoreObstacle>>()?;
+    let servers = || {
+        range
+            .ordinals()
+            .filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
+    };
+    servers().try_for_each(|(ordinal, server)| {
+        ensure_backup_fits_server(backup, snapshot.pod_name(ordinal), server)
+    })?;
+
+    let (is_galera, primary) = if stopped.is_some() {
+        (true, None)
+    } else {
+        detect_galera_or_primary(snapshot, range)?
+    };
+    let writable_servers = servers()
+        .filter(|(_, server)| !server.read_only)
+        .map(|(ordinal, _)| ordinal)
+        .collect();
+    let serving_primary = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
+        .ok()
+        .map(|choice| choice.ordinal);
+    let datadir = snapshot
+        .server_folders(Ordinal(range.start))
+        .swap_remove(0)
+        .path;
+
+    Ok(PhysicalRestoreTarget {
+        range,
+        volumes: RestoreVolumes {
+            stateful_set: snapshot.target.name.clone(),
+            restore_id: snapshot.taken_at.strftime("%Y%m%dt%H%M%S").to_string(),
+            datadir,
+            data_claims,
+            member_traffic: MemberTraffic::from_snapshot(snapshot),
+        },
+        roles: FormerRoles {
+            is_galera,
+            state_uuid: request.state_uuid,
+            primary,
+            writable_servers,
+        },
+        accounts_source: serving_primary.or_else(|| {
+            servers()
+                .find(|(_, server)| server.galera.is_none())
+                .map(|(ordinal, _)| ordinal)
+        }),
+    })
 }
 
 /// Fails if no server responds although one may be running. Such a server is not down, and its
 /// accounts and its role would be ignored.
-fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), String> {
+fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreObstacle> {
     let may_be_running = |why: &&Why| match why {
         Why::NoSql { obstacle, .. } => {
             !matches!(obstacle, SqlObstacle::NoSocket | SqlObstacle::Starting)
@@ -203,10 +210,10 @@ fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), String> {
             .values()
             .all(|member| member.server.known().is_err())
     }) {
-        Some((ordinal, why)) => Err(format!(
-            "{} may serve clients, but cannot be asked ({why}): correct that, or scale the StatefulSet to 0",
-            snapshot.pod_name(ordinal)
-        )),
+        Some((ordinal, why)) => Err(PhysicalRestoreObstacle::UnreachableServer {
+            pod: snapshot.pod_name(ordinal),
+            why: why.clone(),
+        }),
         None => Ok(()),
     }
 }
@@ -233,13 +240,11 @@ fn replaceable_data_claim(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     claims: &[&str],
-) -> Result<String, String> {
-    let claim = snapshot
-        .data_pvc_name(ordinal)
-        .map_err(|error| error.to_string())?;
+) -> Result<String, PhysicalRestoreObstacle> {
+    let claim = snapshot.data_pvc_name(ordinal)?;
     let pod = snapshot.pod_name(ordinal);
     if !claims.contains(&claim.as_str()) {
-        return Err(format!("{pod} has no PVC {claim} yet"));
+        return Err(PhysicalRestoreObstacle::MissingPvc { pod, claim });
     }
 
     let datadir = snapshot.server_folders(ordinal).swap_remove(0).path;
@@ -249,9 +254,11 @@ fn replaceable_data_claim(
     if let Some((contents, path)) =
         folders.find(|(_, path)| !is_same_path(path, &datadir) && !is_same_path(path, "."))
     {
-        return Err(format!(
-            "{pod} keeps its {contents} in {path}, and not in its data directory"
-        ));
+        return Err(PhysicalRestoreObstacle::SeparateFolder {
+            pod,
+            contents: *contents,
+            path: path.clone(),
+        });
     }
 
     let pod_node = snapshot
@@ -260,28 +267,24 @@ fn replaceable_data_claim(
         .and_then(|member| member.pod.as_ref()?.node.as_ref());
     let mut nodes = snapshot.objects.nodes.known().into_iter().flatten();
     match nodes.find(|node| Some(&node.name) == pod_node && node.ready != NodeReady::Yes) {
-        Some(node) => Err(format!(
-            "{pod} is on the node {}, which is NotReady",
-            node.name
-        )),
+        Some(node) => Err(PhysicalRestoreObstacle::NodeNotReady {
+            pod,
+            node: node.name.clone(),
+        }),
         None => Ok(claim),
     }
 }
 
 fn ensure_backup_fits_server(
     backup: &BackupDescription,
-    pod: &str,
+    pod: String,
     server: &Server,
-) -> Result<(), String> {
+) -> Result<(), PhysicalRestoreObstacle> {
     if server.is_delayed() || server.channels.len() > 1 {
-        return Err(format!(
-            "{pod} is a delayed replica or has several sources: that would not be restored"
-        ));
+        return Err(PhysicalRestoreObstacle::UnsupportedReplication { pod });
     }
     if server.binlog.is_in_innodb {
-        return Err(format!(
-            "the binary log of {pod} is in InnoDB (binlog_storage_engine), and cannot be replaced: use --method logical"
-        ));
+        return Err(PhysicalRestoreObstacle::BinlogInInnodb { pod });
     }
 
     let Some(origin) = &backup.origin else {
@@ -293,17 +296,16 @@ fn ensure_backup_fits_server(
         .ok()
         .filter(|backup_version| backup_version.series() != server.version.series())
     {
-        return Err(format!(
-            "the backup was made by MariaDB {backup_version}, and {pod} runs {}",
-            server.version
-        ));
+        return Err(PhysicalRestoreObstacle::OtherSeries {
+            pod,
+            backup_version,
+            server_version: server.version.clone(),
+        });
     }
     if backup.method != BackupCreationMethod::Offline
         && server.has_case_insensitive_names != (backup.contents.lower_case_table_names != 0)
     {
-        return Err(format!(
-            "lower_case_table_names differs between the backup and {pod}"
-        ));
+        return Err(PhysicalRestoreObstacle::OtherNameCase { pod });
     }
 
     Ok(())
@@ -313,7 +315,7 @@ fn ensure_backup_fits_server(
 fn detect_galera_or_primary(
     snapshot: &Snapshot,
     range: OrdinalRange,
-) -> Result<(bool, Option<Ordinal>), String> {
+) -> Result<(bool, Option<Ordinal>), PhysicalRestoreObstacle> {
     let only_member = (range.replicas == 1).then_some(Ordinal(range.start));
     match Topology::from_snapshot(snapshot) {
         Topology::Galera => {
@@ -327,10 +329,9 @@ fn detect_galera_or_primary(
                     OtherMemberKind::External | OtherMemberKind::Arbitrator
                 )
             }) {
-                Some(other) => Err(format!(
-                    "the member {} is outside of the StatefulSet, and would keep the old cluster alive",
-                    other.name
-                )),
+                Some(other) => Err(PhysicalRestoreObstacle::OutsideMember {
+                    name: other.name.clone(),
+                }),
                 None => Ok((true, None)),
             }
         }
@@ -356,7 +357,7 @@ fn detect_galera_or_primary(
             ))
         }
         Topology::Replication { .. } | Topology::Independent => {
-            Err("its servers do not all replicate from one primary in the StatefulSet".to_owned())
+            Err(PhysicalRestoreObstacle::NoSinglePrimary)
         }
     }
 }

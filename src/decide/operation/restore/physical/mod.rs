@@ -6,6 +6,7 @@
 //! begins a new history: a new state UUID, or empty binary logs.
 
 mod begin;
+mod obstacle;
 mod starting;
 #[cfg(test)]
 mod tests;
@@ -110,9 +111,9 @@ impl PhysicalRestore {
             volumes,
             roles,
             accounts_source,
-        } = match begin::examine_restore_target(request, snapshot, stopped)? {
+        } = match begin::examine_restore_target(request, snapshot, stopped) {
             Ok(found) => found,
-            Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+            Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
         };
 
         let point = request.point.clone();

@@ -1,4 +1,5 @@
 use super::*;
+use crate::decide::refusal::Refusal;
 use crate::model::fact::Fact;
 use crate::model::folders::FolderContents;
 use crate::model::testing::{
@@ -7,7 +8,7 @@ use crate::model::testing::{
     single_server_snapshot,
 };
 
-fn try_begin_restore(snapshot: &Snapshot) -> Result<(Memo, PhysicalRestore), String> {
+fn try_begin_restore(snapshot: &Snapshot) -> Result<(Memo, PhysicalRestore), Refusal> {
     let point = RestorePoint {
         location: "pvc/backups/monday".to_owned(),
         backup: physical_backup_of_db_1(),
@@ -22,8 +23,14 @@ fn try_begin_restore(snapshot: &Snapshot) -> Result<(Memo, PhysicalRestore), Str
 
     match PhysicalRestore::begin(&request, snapshot, None).unwrap() {
         BeginDecision::Begin(memo, restore) => Ok((*memo, restore)),
-        other => Err(format!("{other:?}")),
+        BeginDecision::Refuse(refusal) => Err(refusal),
+        other => panic!("{other:?}"),
     }
+}
+
+/// The debug form of the refusal, with its code, summary and evidence.
+fn refusal_text(snapshot: &Snapshot) -> String {
+    format!("{:?}", try_begin_restore(snapshot).unwrap_err())
 }
 
 fn planned_steps(restore: &PhysicalRestore, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
@@ -169,7 +176,7 @@ fn servers_that_would_not_work_with_the_files_are_refused() {
     let refusal_after = |change: fn(&mut Snapshot)| {
         let mut snapshot = healthy_replication();
         change(&mut snapshot);
-        try_begin_restore(&snapshot).unwrap_err()
+        refusal_text(&snapshot)
     };
 
     assert!(
@@ -210,17 +217,13 @@ fn servers_that_would_not_work_with_the_files_are_refused() {
 fn a_binary_log_in_innodb_and_a_standby_are_refused() {
     let mut in_innodb = healthy_replication();
     server_report_mut(&mut in_innodb, 0).binlog.is_in_innodb = true;
-    assert!(
-        try_begin_restore(&in_innodb)
-            .unwrap_err()
-            .contains("use --method logical")
-    );
+    assert!(refusal_text(&in_innodb).contains("use --method logical"));
 
     let mut standby = healthy_galera();
     server_report_mut(&mut standby, 0).channels = server_report_mut(&mut healthy_replication(), 1)
         .channels
         .clone();
-    assert!(try_begin_restore(&standby).unwrap_err().contains("MDB806"));
+    assert!(refusal_text(&standby).contains("MDB806"));
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::primary_move::PrimaryMoveError;
 use crate::decide::operation::primary_move::{PromotionObstacle, WRITE_OUTAGE_TIMEOUT};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -84,11 +85,13 @@ impl UpgradePlanner<'_> {
         }
 
         match PrimaryMove::for_switchover(snapshot, from, to, BTreeSet::new()) {
-            Err(why) => wait_decision(why.to_string(), CONVERGENCE_TIMEOUT),
-            Ok(Err(obstacle)) => {
+            Err(PrimaryMoveError::ServicesUnknown(why)) => {
+                wait_decision(why.to_string(), CONVERGENCE_TIMEOUT)
+            }
+            Err(PrimaryMoveError::Obstacle(obstacle)) => {
                 Decision::Refuse(primary_not_last_refusal(snapshot, from, to, &obstacle))
             }
-            Ok(Ok(primary_move)) => match primary_move.remaining_steps(snapshot) {
+            Ok(primary_move) => match primary_move.remaining_steps(snapshot) {
                 Err(why) => wait_decision(why, CONVERGENCE_TIMEOUT),
                 Ok(switchover_steps) => {
                     steps.push(primary_move.begin_step(snapshot));

@@ -23,7 +23,9 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::decide::operation::primary_move::{
+    PrimaryMoveError, PrimaryMoveWait, WRITE_OUTAGE_TIMEOUT,
+};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
 use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE};
@@ -131,13 +133,14 @@ pub fn begin_failover(
     };
 
     let primary_move =
-        match PrimaryMove::for_failover(snapshot, from, to, request.has_external_routing)? {
+        match PrimaryMove::for_failover(snapshot, from, to, request.has_external_routing) {
             Ok(primary_move) => PrimaryMove {
                 detached_replicas: unattachable_replicas(snapshot, from, to),
                 forfeited_replicas,
                 ..primary_move
             },
-            Err(obstacle) => {
+            Err(PrimaryMoveError::ServicesUnknown(why)) => return Err(why),
+            Err(PrimaryMoveError::Obstacle(obstacle)) => {
                 return Ok(BeginDecision::Refuse(promotion_refusal(
                     snapshot,
                     Goal::Failover,
@@ -389,7 +392,7 @@ fn stale_election_refusal(snapshot: &Snapshot, rule: &'static Rule, why: String)
 
 /// A plan of steps that follow from what was confirmed, so that the user is not asked again. An
 /// error becomes a wait.
-fn run_without_confirmation(steps: Result<Vec<Step>, String>) -> Decision {
+fn run_without_confirmation(steps: Result<Vec<Step>, PrimaryMoveWait>) -> Decision {
     match steps {
         Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         Ok(steps) => {

@@ -50,21 +50,25 @@ fn set_received_position(snapshot: &mut Snapshot, ordinal: u32, position: &str) 
     server_report_mut(snapshot, ordinal).channels[0].gtid_io_pos = position.parse().unwrap();
 }
 
-/// The elected ordinal, or the reasons and commands of the refusal.
+/// The elected ordinal, or the refusal.
 fn election_outcome(
     snapshot: &Snapshot,
     requested: Option<u32>,
     accepted: &str,
-) -> Result<u32, String> {
+) -> Result<u32, Refusal> {
     let elected = elect_new_primary(
         snapshot,
         Ordinal(0),
         requested.map(Ordinal),
         Some(&LossToken(accepted.to_owned())),
     );
-    elected
-        .map(|elected| elected.to.0)
-        .map_err(|refusal| format!("{:?} {:?}", refusal.evidence, refusal.suggested_commands))
+    elected.map(|elected| elected.to.0)
+}
+
+/// The evidence and the commands with which the election is refused.
+fn refusal_text(snapshot: &Snapshot, requested: Option<u32>, accepted: &str) -> String {
+    let refusal = election_outcome(snapshot, requested, accepted).unwrap_err();
+    format!("{:?} {:?}", refusal.evidence, refusal.suggested_commands)
 }
 
 #[test]
@@ -73,17 +77,12 @@ fn what_a_worse_replica_lacks_has_to_be_accepted() {
     set_received_position(&mut snapshot, 2, "0-10-3520");
     assert_eq!(election_outcome(&snapshot, None, ""), Ok(2));
     assert!(
-        election_outcome(&snapshot, Some(1), "db-2:0-10-3515..3519")
-            .unwrap_err()
+        refusal_text(&snapshot, Some(1), "db-2:0-10-3515..3519")
             .contains("--accept-data-loss=db-2:0-10-3515..3520")
     );
 
     server_report_mut(&mut snapshot, 2).channels[0].delay_seconds = 60;
-    assert!(
-        election_outcome(&snapshot, None, "")
-            .unwrap_err()
-            .contains("db-2 has received 0-10-3515..3520")
-    );
+    assert!(refusal_text(&snapshot, None, "").contains("db-2 has received 0-10-3515..3520"));
     assert_eq!(
         election_outcome(&snapshot, None, "db-2:0-10-3515..3520"),
         Ok(1)
@@ -102,11 +101,7 @@ fn a_relay_log_that_the_server_would_delete_counts_as_lost() {
     assert_eq!(election_outcome(&snapshot, None, ""), Ok(1));
 
     server_report_mut(&mut snapshot, 1).channels[0].io_thread = IoThreadState::No;
-    assert!(
-        election_outcome(&snapshot, Some(1), "")
-            .unwrap_err()
-            .contains("deletes its relay log")
-    );
+    assert!(refusal_text(&snapshot, Some(1), "").contains("deletes its relay log"));
 }
 
 #[test]
@@ -151,11 +146,7 @@ fn a_primary_that_responds_is_replaced_only_if_no_replica_can_connect() {
 
     server_report_mut(&mut snapshot, 2).channels[0].io_thread = IoThreadState::Connecting;
     assert!(is_primary_isolated(&snapshot, Ordinal(0)));
-    assert!(
-        election_outcome(&snapshot, None, "")
-            .unwrap_err()
-            .contains("--accept-data-loss=db-0:after:0-10-3514")
-    );
+    assert!(refusal_text(&snapshot, None, "").contains("--accept-data-loss=db-0:after:0-10-3514"));
 
     server_report_mut(&mut snapshot, 0).uptime = Duration::from_secs(20);
     assert!(
@@ -243,11 +234,7 @@ fn a_replica_that_was_given_up_is_not_waited_for_when_the_old_primary_returns() 
 fn no_server_is_promoted_beside_a_writable_replica() {
     let mut snapshot = unresponsive_primary();
     server_report_mut(&mut snapshot, 2).read_only = false;
-    assert!(
-        election_outcome(&snapshot, None, "")
-            .unwrap_err()
-            .contains("SET GLOBAL read_only = ON")
-    );
+    assert!(refusal_text(&snapshot, None, "").contains("SET GLOBAL read_only = ON"));
 }
 
 #[test]

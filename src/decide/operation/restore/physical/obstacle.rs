@@ -1,0 +1,55 @@
+//! What can prevent a physical restore.
+
+use crate::decide::backup::logs::BinlogDiscontinuity;
+use crate::model::fact::Why;
+use crate::model::folders::{DataNotOnOnePvc, FolderContents};
+use crate::model::version::Version;
+
+/// Why the files of a cluster cannot be replaced by those of a backup.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PhysicalRestoreObstacle {
+    #[error("it has {known} members: leave out --replicas")]
+    OtherMemberCount { known: u32 },
+    #[error("it is scaled to 0: give its number of members with --replicas")]
+    UnknownMemberCount,
+    #[error(
+        "{pod} may serve clients, but cannot be asked ({why}): correct that, or scale the \
+         StatefulSet to 0"
+    )]
+    UnreachableServer { pod: String, why: Why },
+    #[error(transparent)]
+    UnreachableTargetTime(#[from] BinlogDiscontinuity),
+    #[error(transparent)]
+    DataNotOnOnePvc(#[from] DataNotOnOnePvc),
+    #[error("{pod} has no PVC {claim} yet")]
+    MissingPvc { pod: String, claim: String },
+    #[error("{pod} keeps its {contents} in {path}, and not in its data directory")]
+    SeparateFolder {
+        pod: String,
+        contents: FolderContents,
+        path: String,
+    },
+    #[error("{pod} is on the node {node}, which is NotReady")]
+    NodeNotReady { pod: String, node: String },
+    #[error("{pod} is a delayed replica or has several sources: that would not be restored")]
+    UnsupportedReplication { pod: String },
+    #[error(
+        "the binary log of {pod} is in InnoDB (binlog_storage_engine), and cannot be replaced: use \
+         --method logical"
+    )]
+    BinlogInInnodb { pod: String },
+    #[error("the backup was made by MariaDB {backup_version}, and {pod} runs {server_version}")]
+    OtherSeries {
+        pod: String,
+        backup_version: Version,
+        server_version: Version,
+    },
+    #[error("lower_case_table_names differs between the backup and {pod}")]
+    OtherNameCase { pod: String },
+    #[error(
+        "the member {name} is outside of the StatefulSet, and would keep the old cluster alive"
+    )]
+    OutsideMember { name: String },
+    #[error("its servers do not all replicate from one primary in the StatefulSet")]
+    NoSinglePrimary,
+}
