@@ -294,7 +294,14 @@ impl OperationRunner<'_> {
                 .verification_timeout()
                 .is_some_and(|limit| state.last_step_at.elapsed() >= limit);
             return self
-                .wait_or_time_out(held, state, snapshot, &why, is_overdue, report_progress)
+                .wait_or_time_out(
+                    held,
+                    state,
+                    snapshot,
+                    &why.to_string(),
+                    is_overdue,
+                    report_progress,
+                )
                 .await;
         }
 

@@ -154,9 +154,10 @@ async fn resume_operation(
         .await
         .map_err(add_nothing_changed_note)?;
 
-    let mut remaining_plan = operation
-        .prepare_resume(&snapshot, should_abort)
-        .map_err(unknown_fact_failure)?;
+    let mut remaining_plan = match operation.prepare_resume(&snapshot, should_abort) {
+        Ok(plan) => Ok(plan),
+        Err(failure) => Err(failure.into_refusal().map_err(unknown_fact_failure)?),
+    };
     if operation.goal == Goal::PrunePvcs && !operation.is_aborting {
         remaining_plan = autoscaler_refusal(
             &target.name,

@@ -13,7 +13,7 @@ use crate::decide::can_stop::{
 use crate::decide::component::verify_component_allowing_arbitrator;
 use crate::decide::disputed_primary::dispute_refusal;
 use crate::decide::exit::database_container;
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::stability::compare_checks;
 use crate::model::fact::{Fact, Why};
@@ -31,6 +31,7 @@ use super::writable_replicas::{read_only_replica_step, starts_writable};
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::wait_reason::WaitReason;
 
 /// How long a pod may take to start and catch up: an SST copies all data.
 pub const POD_RETURN_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -67,28 +68,25 @@ impl ExpectedTopology {
     /// The topology that the servers report, ignoring the pods in `excluded`.
     ///
     /// # Errors
-    /// The topology is unknown.
+    /// The topology is unknown, or is not supported.
     pub fn from_snapshot(
         snapshot: &Snapshot,
         verb: &str,
         excluded: &BTreeSet<Ordinal>,
-    ) -> Result<Result<Self, Refusal>, Why> {
+    ) -> Result<Self, CheckFailure> {
         let name = &snapshot.target.name;
         let refuse_as = |what: &str| {
-            Ok(Err(Refusal::new(
-                &rules::UNSUPPORTED_TOPOLOGY,
-                format!("{name} is {what}"),
-            )
-            .suggest_plugin(&format!("status {name}"))))
+            let refusal = Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, format!("{name} is {what}"));
+            Err(refusal.suggest_plugin(&format!("status {name}")).into())
         };
 
         if let Some(refusal) = dispute_refusal(snapshot) {
-            return Ok(Err(refusal));
+            return Err(refusal.into());
         }
 
         match Topology::from_snapshot(snapshot) {
             Topology::Galera if snapshot.objects.stateful_set.replicas < 2 => {
-                Ok(Err(single_member_restart_refusal(snapshot, verb)))
+                Err(single_member_restart_refusal(snapshot, verb).into())
             }
             Topology::Galera => {
                 let state_uuid_of = |ordinal| {
@@ -102,10 +100,11 @@ impl ExpectedTopology {
                     .filter(|ordinal| !excluded.contains(ordinal))
                     .find_map(state_uuid_of);
                 match reported_uuid.filter(|uuid| !uuid.is_nil()) {
-                    Some(state_uuid) => Ok(Ok(Self::Galera { state_uuid })),
+                    Some(state_uuid) => Ok(Self::Galera { state_uuid }),
                     None => Err(Why::Failed(
                         "no member reports the state UUID of the cluster".to_owned(),
-                    )),
+                    )
+                    .into()),
                 }
             }
             Topology::Replication {
@@ -117,24 +116,25 @@ impl ExpectedTopology {
                         snapshot.pod_name(primary)
                     ))
                 })?;
-                Ok(Ok(Self::Replication {
+                Ok(Self::Replication {
                     primary,
                     was_writable: !server.read_only,
-                }))
+                })
             }
             Topology::Replication {
                 primary: Primary::Outside { .. },
-            } if !has_internal_replication(snapshot) => Ok(Ok(Self::ExternalPrimary)),
+            } if !has_internal_replication(snapshot) => Ok(Self::ExternalPrimary),
             Topology::Replication { .. } => refuse_as(
                 "a replication cluster whose replicas do not all replicate from one primary in the StatefulSet",
             ),
-            Topology::Single => Ok(Ok(Self::SingleServer)),
+            Topology::Single => Ok(Self::SingleServer),
             Topology::Independent => {
                 refuse_as("no cluster: its servers do not replicate from each other")
             }
             Topology::Unknown { .. } => Err(Why::Failed(
                 "the kind of cluster is unknown: too few servers respond".to_owned(),
-            )),
+            )
+            .into()),
         }
     }
 
@@ -169,7 +169,7 @@ impl ExpectedTopology {
         self,
         snapshot: &Snapshot,
         excluded: &BTreeSet<Ordinal>,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         self.verify_healthy_with_lag(snapshot, excluded, MAX_LAG_SECONDS)
     }
 
@@ -182,13 +182,13 @@ impl ExpectedTopology {
         snapshot: &Snapshot,
         excluded: &BTreeSet<Ordinal>,
         max_lag_seconds: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
         if let Some(pod) = pod_outside_range(snapshot, range) {
-            return Err(format!(
+            return Err(WaitReason::new(format!(
                 "{} still exists, but its ordinal is not in the StatefulSet any more",
                 pod.name
-            ));
+            )));
         }
 
         let is_checked = |ordinal: &Ordinal| match self {
@@ -251,25 +251,26 @@ impl ExpectedTopology {
     ///
     /// # Errors
     /// What is not confirmed yet, worded to follow "waiting: ".
-    pub fn verify_two_checks(self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
+    pub fn verify_two_checks(self, first: &Snapshot, second: &Snapshot) -> Result<(), WaitReason> {
         if let Some(change) = compare_checks(first, second).changes.into_iter().next() {
-            return Err(change);
+            return Err(WaitReason::new(change));
         }
 
         let primary = match self {
             Self::Replication { primary, .. } => primary,
             Self::ExternalPrimary => {
-                return describe_unapplied_replica(first, second).map_or(Ok(()), Err);
+                return describe_unapplied_replica(first, second)
+                    .map_or(Ok(()), |replica| Err(WaitReason::new(replica)));
             }
             Self::Galera { .. } | Self::SingleServer | Self::OnlyPod { .. } => return Ok(()),
         };
         let primary_position =
             responding_server(first, primary).map(|server| &server.gtid.binlog_pos);
         let primary_position = primary_position.ok_or_else(|| {
-            format!(
+            WaitReason::new(format!(
                 "the GTID position of {} some seconds ago is unknown",
                 first.pod_name(primary)
-            )
+            ))
         })?;
 
         for (ordinal, _) in second
@@ -288,9 +289,9 @@ impl ExpectedTopology {
             if is_behind {
                 let name = second.pod_name(ordinal);
                 let source = second.pod_name(primary);
-                return Err(format!(
+                return Err(WaitReason::new(format!(
                     "{name} has not yet applied the transactions that {source} had some seconds ago"
-                ));
+                )));
             }
         }
 
@@ -392,37 +393,39 @@ pub fn make_writable_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
 }
 
 /// Checks that the member has a running pod and that its server responds.
-fn verify_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), String> {
+fn verify_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(ordinal);
     let member = snapshot
         .members
         .get(&ordinal)
         .filter(|member| member.pod.is_some());
-    let member = member.ok_or_else(|| format!("{name} has no pod yet"))?;
+    let member = member.ok_or_else(|| WaitReason::new(format!("{name} has no pod yet")))?;
 
     if member
         .pod
         .as_ref()
         .is_some_and(|pod| pod.deletion_timestamp.is_some())
     {
-        return Err(format!("{name} is stopping"));
+        return Err(WaitReason::new(format!("{name} is stopping")));
     }
     if let Some(why) = member
         .pod
         .as_ref()
         .and_then(|pod| pod.unscheduled_reason.as_ref())
     {
-        return Err(format!("{name} cannot be scheduled: {why}"));
+        return Err(WaitReason::new(format!(
+            "{name} cannot be scheduled: {why}"
+        )));
     }
 
     member
         .server
         .known()
         .map(drop)
-        .map_err(|why| format!("{name}: {why}"))
+        .map_err(|why| WaitReason::new(format!("{name}: {why}")))
 }
 
-fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), String> {
+fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
     let is_ready = snapshot
         .members
         .get(&ordinal)
@@ -431,21 +434,24 @@ fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), String>
     if is_ready {
         Ok(())
     } else {
-        Err(format!("{} is not Ready yet", snapshot.pod_name(ordinal)))
+        Err(WaitReason::new(format!(
+            "{} is not Ready yet",
+            snapshot.pod_name(ordinal)
+        )))
     }
 }
 
 /// Checks that every replica replicates from `primary`, directly or through another replica.
 /// Running threads and a lag of 0 do not prove that, because the source may be another server.
-pub fn verify_replicas_follow(snapshot: &Snapshot, primary: Ordinal) -> Result<(), String> {
+pub fn verify_replicas_follow(snapshot: &Snapshot, primary: Ordinal) -> Result<(), WaitReason> {
     match Topology::from_snapshot(snapshot) {
         Topology::Replication {
             primary: Primary::Pod(found),
         } if found == primary && all_chains_end_in(snapshot, primary) => Ok(()),
-        _ => Err(format!(
+        _ => Err(WaitReason::new(format!(
             "not every replica replicates from {} now",
             snapshot.pod_name(primary)
-        )),
+        ))),
     }
 }
 
@@ -495,7 +501,7 @@ fn verify_follows_primary(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     verify_replication_runs(snapshot, ordinal, &snapshot.pod_name(primary))
 }
 
@@ -503,32 +509,34 @@ fn verify_replication_runs(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     source: &str,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(ordinal);
     let Some(replica) = responding_server(snapshot, ordinal) else {
-        return Err(format!("{name} does not respond"));
+        return Err(WaitReason::new(format!("{name} does not respond")));
     };
 
     if replica.channels.is_empty() {
-        return Err(format!("{name} does not replicate from any server"));
+        return Err(WaitReason::new(format!(
+            "{name} does not replicate from any server"
+        )));
     }
     if let Some(channel) = replica
         .channels
         .iter()
         .find(|channel| !channel.is_running())
     {
-        return Err(format!(
+        return Err(WaitReason::new(format!(
             "replication from {source} does not run on {name}{}",
             channel.error_suffix()
-        ));
+        )));
     }
 
     // A replica that is writable by its configuration was so before; otherwise its restart would
     // have been refused.
     if !replica.read_only && !starts_writable(snapshot, ordinal) {
-        return Err(format!(
+        return Err(WaitReason::new(format!(
             "{name} accepts writes, although {source} is the primary"
-        ));
+        )));
     }
     Ok(())
 }
@@ -538,11 +546,12 @@ pub fn verify_lag_within(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     max_lag_seconds: u64,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     match replica_lag_seconds(snapshot, ordinal) {
-        Some(lag) if lag > max_lag_seconds => {
-            Err(format!("{} is {lag} s behind", snapshot.pod_name(ordinal)))
-        }
+        Some(lag) if lag > max_lag_seconds => Err(WaitReason::new(format!(
+            "{} is {lag} s behind",
+            snapshot.pod_name(ordinal)
+        ))),
         _ => Ok(()),
     }
 }
@@ -562,15 +571,15 @@ pub fn verify_still_primary(
     snapshot: &Snapshot,
     primary: Ordinal,
     was_writable: bool,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(primary);
     match responding_server(snapshot, primary) {
-        None => Err(format!("{name} does not respond")),
-        Some(server) if !server.channels.is_empty() => Err(format!(
+        None => Err(WaitReason::new(format!("{name} does not respond"))),
+        Some(server) if !server.channels.is_empty() => Err(WaitReason::new(format!(
             "the primary {name} replicates from another server now"
-        )),
+        ))),
         Some(server) if server.read_only && was_writable => {
-            Err(format!("the primary {name} is read-only"))
+            Err(WaitReason::new(format!("the primary {name} is read-only")))
         }
         Some(_) => Ok(()),
     }

@@ -21,6 +21,7 @@ use crate::decide::operation::plan::{Plan, StartedStep, Step};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 
 /// The maximum number of finished operations in the history.
 pub const HISTORY_LIMIT: usize = 10;
@@ -118,7 +119,7 @@ impl Operation {
     ///
     /// # Errors
     /// What is not confirmed yet, worded to follow "waiting: ".
-    pub fn verify_two_checks(&self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
+    pub fn verify_two_checks(&self, first: &Snapshot, second: &Snapshot) -> Result<(), WaitReason> {
         self.task.verify_two_checks(first, second, self.is_aborting)
     }
 

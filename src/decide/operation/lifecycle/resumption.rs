@@ -1,8 +1,7 @@
 //! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
 
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
-use crate::model::fact::Why;
 use crate::model::names::Target;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
@@ -19,12 +18,12 @@ impl Operation {
     /// Prepares the operation for `resume` or `abort`, and returns the remaining steps.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// The operation cannot continue, or a required fact is not known.
     pub fn prepare_resume(
         &mut self,
         snapshot: &Snapshot,
         should_abort: bool,
-    ) -> Result<Result<Plan, Refusal>, Why> {
+    ) -> Result<Plan, CheckFailure> {
         self.is_aborting |= should_abort;
         self.is_stop_requested = false;
 
@@ -39,18 +38,20 @@ impl Operation {
             self.adopt_external_changes(snapshot);
         }
 
-        Ok(match self.decide_next(snapshot)? {
+        match self.decide_next(snapshot)? {
             // The loop runs once more, so that the refusal ends the operation.
             Decision::Refuse(_) if self.closing_steps(snapshot).is_some() => Ok(Plan {
                 steps: self.closing_steps(snapshot).unwrap_or_default(),
                 ..Plan::default()
             }),
-            Decision::Refuse(refusal) => Err(match self.blocked_writes_warning(snapshot) {
-                Some(warning) => refusal
-                    .with_evidence([warning])
-                    .suggest_plugin(&format!("operation abort {}", snapshot.target.name)),
-                None => refusal,
-            }),
+            Decision::Refuse(refusal) => Err(CheckFailure::Refused(
+                match self.blocked_writes_warning(snapshot) {
+                    Some(warning) => refusal
+                        .with_evidence([warning])
+                        .suggest_plugin(&format!("operation abort {}", snapshot.target.name)),
+                    None => refusal,
+                },
+            )),
             Decision::Proceed(plan) => Ok(plan),
             Decision::Done => Ok(Plan::default()),
             Decision::Wait { .. } => {
@@ -64,7 +65,7 @@ impl Operation {
                 });
                 Ok(plan)
             }
-        })
+        }
     }
 
     /// Discards earlier results that may be outdated: servers may have started and ended since,

@@ -1,5 +1,6 @@
 //! What a move of the primary can be waiting for.
 
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::gtid::ErrantRange;
 
@@ -56,5 +57,11 @@ pub enum PrimaryMoveWait {
 impl From<PrimaryMoveWait> for String {
     fn from(wait: PrimaryMoveWait) -> Self {
         wait.to_string()
+    }
+}
+
+impl From<PrimaryMoveWait> for WaitReason {
+    fn from(wait: PrimaryMoveWait) -> Self {
+        Self::new(wait)
     }
 }

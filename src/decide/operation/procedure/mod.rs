@@ -16,6 +16,7 @@ use super::plan::action_results::ActionResults;
 use super::plan::memo::Memo;
 use super::plan::{Decision, StartedStep, Step};
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 use undo::{plan_revert, step_to_match_pods};
 
 /// The rules of one kind of operation. The implementing type holds what the journal stores for that
@@ -89,7 +90,7 @@ pub trait Procedure {
         _first: &Snapshot,
         _second: &Snapshot,
         _is_aborting: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         Ok(())
     }
 

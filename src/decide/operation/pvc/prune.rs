@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::finding::NextCommand;
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::plan::waiting::wait_decision;
-use crate::decide::refusal::Refusal;
+use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use crate::decide::volumes::prune::{
     LeftoverDecision, LeftoverVolumes, SurvivingData, autoscaler_refusal, confirm_surviving_data,
@@ -33,6 +33,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
 const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -161,12 +162,12 @@ impl PruneProcedure {
         self.items.iter().filter(move |item| item.state == status)
     }
 
-    /// The refusal if the state on which the decision about `item` is based has changed.
+    /// Checks that the state on which the decision about `item` is based has not changed.
     fn verify_unchanged(
         &self,
         snapshot: &Snapshot,
         item: &ClaimReport,
-    ) -> Result<Result<(), Refusal>, Why> {
+    ) -> Result<(), CheckFailure> {
         let set = &snapshot.objects.stateful_set;
         let (uid, generation) = &self.set_identity;
         let refuse_changed = |reason: String| {
@@ -174,9 +175,10 @@ impl PruneProcedure {
                 &CHANGED_MEANWHILE,
                 format!("{} has changed since its volumes were checked", set.name),
             );
-            Ok(Err(refusal
+            Err(refusal
                 .with_evidence([reason])
-                .suggest_plugin(&format!("pvc list {}", set.name))))
+                .suggest_plugin(&format!("pvc list {}", set.name))
+                .into())
         };
 
         if set.uid != *uid || set.generation != *generation {
@@ -186,12 +188,12 @@ impl PruneProcedure {
             ));
         }
         if let Some(refusal) = stateful_set_refusal(snapshot, None)? {
-            return Ok(Err(refusal));
+            return Err(refusal.into());
         }
 
         let members = match surviving_data(snapshot) {
             Ok(members) => members,
-            Err(problem) => return Ok(Err(unhealthy_cluster_refusal(snapshot, problem))),
+            Err(problem) => return Err(unhealthy_cluster_refusal(snapshot, problem).into()),
         };
         if self
             .original_member_data
@@ -214,7 +216,7 @@ impl PruneProcedure {
             Some(Some(pods)) if item.state == ClaimChangeState::WouldDelete => {
                 refuse_changed(format!("{} is used by {pods}", item.name))
             }
-            Some(_) => Ok(Ok(())),
+            Some(_) => Ok(()),
         }
     }
 
@@ -224,7 +226,7 @@ impl PruneProcedure {
             .items_with_status(ClaimChangeState::WouldRead)
             .next()
             .filter(|_| !self.unassessed_files.is_empty())?;
-        self.verify_unchanged(snapshot, first_unread).ok()?.ok()?;
+        self.verify_unchanged(snapshot, first_unread).ok()?;
 
         let members = self.original_member_data.as_ref()?;
         let mut all_leftovers = known_leftovers(snapshot).ok()?;
@@ -391,11 +393,10 @@ impl Procedure for PruneProcedure {
             .chain(self.items_with_status(ClaimChangeState::WouldDelete))
             .next()
         {
-            return Ok(self
-                .verify_unchanged(snapshot, item)?
-                .map_or_else(Decision::Refuse, |()| {
-                    Decision::Proceed(self.deletion_plan(snapshot))
-                }));
+            return match self.verify_unchanged(snapshot, item) {
+                Ok(()) => Ok(Decision::Proceed(self.deletion_plan(snapshot))),
+                Err(failure) => failure.into_refusal().map(Decision::Refuse),
+            };
         }
 
         if let Some(item) = self.items_with_status(ClaimChangeState::Terminating).next() {
@@ -453,13 +454,13 @@ impl Procedure for PruneProcedure {
 
     fn verify_two_checks(
         &self,
-        first_unread: &Snapshot,
+        first: &Snapshot,
         second: &Snapshot,
         _is_aborting: bool,
-    ) -> Result<(), String> {
-        confirm_surviving_data(first_unread, second)
+    ) -> Result<(), WaitReason> {
+        confirm_surviving_data(first, second)
             .map(drop)
-            .map_err(|refusal| refusal.summary_with_evidence())
+            .map_err(|refusal| WaitReason::new(refusal.summary_with_evidence()))
     }
 
     /// A deletion counts only when the PVC is gone (safety G6).

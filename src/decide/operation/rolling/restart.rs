@@ -36,6 +36,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 
 /// The state of a restart that cannot be read from the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -121,16 +122,16 @@ pub fn begin_restart(
     let broken_pods = pods_to_repair(snapshot, &old_pod_uids, named_pod);
     let topology = match topology_with_primary_down(snapshot, &broken_pods) {
         Some(topology) => topology,
-        None => match ExpectedTopology::from_snapshot(snapshot, "restart", &broken_pods)? {
+        None => match ExpectedTopology::from_snapshot(snapshot, "restart", &broken_pods) {
             Ok(topology) => topology,
-            Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+            Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
         },
     };
     if let Err(why) = verify_healthy_for_restart(topology, snapshot, &broken_pods) {
         let summary = format!("{} is not healthy, so no pod of it is restarted", set.name);
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
             .into_transient()
-            .with_evidence([why])
+            .with_evidence([why.into()])
             .suggest_plugin(&format!("status {}", set.name));
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -225,7 +226,7 @@ fn verify_healthy_for_restart(
     topology: ExpectedTopology,
     snapshot: &Snapshot,
     broken_pods: &BTreeSet<Ordinal>,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     let is_primary_broken = topology
         .primary()
         .is_some_and(|primary| broken_pods.contains(&primary));
@@ -332,7 +333,7 @@ impl Procedure for RestartProcedure {
         next_pod: &Snapshot,
         second: &Snapshot,
         _is_aborting: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         // Replicas may be unable to catch up until the primary has its label.
         if is_repairing_primary(second, self) || !self.correction_steps(second).is_empty() {
             Ok(())

@@ -35,7 +35,7 @@ pub fn prepare_seeding(
     let formation = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())?
     {
         // The replicas of this server were removed earlier, and are added again.
-        Ok(ExpectedTopology::SingleServer) => {
+        ExpectedTopology::SingleServer => {
             let primary = Ordinal(current.start);
             let server = responding_server(snapshot, primary)
                 .ok_or_else(|| Why::Failed("the only server does not respond".to_owned()))?;
@@ -44,12 +44,11 @@ pub fn prepare_seeding(
                 was_writable: !server.read_only,
             }
         }
-        Ok(formation) => formation,
-        Err(refusal) => return Err(refusal.into()),
+        formation => formation,
     };
 
     if let Err(why) = formation.verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX) {
-        return Err(unhealthy_cluster_refusal(snapshot, [why]).into());
+        return Err(unhealthy_cluster_refusal(snapshot, [why.into()]).into());
     }
     if let Some(refusal) = replica_volumes::uncheckable_volumes_refusal(snapshot, current, request)?
     {
@@ -99,8 +98,7 @@ pub fn ensure_new_replicas_caught_up(
 ) -> Result<(), WaitReason> {
     seeding
         .formation
-        .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)
-        .map_err(WaitReason::new)?;
+        .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)?;
 
     let (old, new): (Vec<Ordinal>, Vec<Ordinal>) = snapshot
         .objects
@@ -116,7 +114,6 @@ pub fn ensure_new_replicas_caught_up(
 
     new.into_iter()
         .try_for_each(|ordinal| verify_lag_within(snapshot, ordinal, allowed_lag))
-        .map_err(WaitReason::new)
 }
 
 /// The refusal if PVCs at the new ordinals have no volume, so that they cannot be read.

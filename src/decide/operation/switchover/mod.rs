@@ -47,6 +47,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::wait_reason::WaitReason;
 use refusals::{no_primary_refusal, promotion_refusal};
 
 /// What the user requests with `switchover`.
@@ -252,7 +253,7 @@ pub fn begin_switchover(
             format!("{pod} stays the primary of {name}: not every server has caught up with it");
         let refusal = Refusal::new(&rules::REPLICAS_BEHIND, summary)
             .into_transient()
-            .with_evidence([why])
+            .with_evidence([why.into()])
             .suggest_plugin(&format!("status {name}"));
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -412,7 +413,7 @@ impl Switchover {
     }
 
     /// How the servers replicate once the switchover is complete.
-    pub fn target_formation(&self, snapshot: &Snapshot) -> Result<ExpectedTopology, String> {
+    pub fn target_formation(&self, snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
         formation_with_primary(snapshot, self.to, true)
     }
 }
@@ -437,7 +438,7 @@ fn ensure_all_caught_up(
     primary: Ordinal,
     excluded: &BTreeSet<Ordinal>,
     max_lag_seconds: u64,
-) -> Result<(), String> {
+) -> Result<(), WaitReason> {
     let writable = responding_server(snapshot, primary).is_none_or(|server| !server.read_only);
     formation_with_primary(snapshot, primary, writable)?.verify_healthy_with_lag(
         snapshot,
@@ -450,7 +451,7 @@ pub fn formation_with_primary(
     snapshot: &Snapshot,
     primary: Ordinal,
     was_writable: bool,
-) -> Result<ExpectedTopology, String> {
+) -> Result<ExpectedTopology, WaitReason> {
     if Topology::from_snapshot(snapshot) != Topology::Galera {
         return Ok(ExpectedTopology::Replication {
             primary,
@@ -459,8 +460,9 @@ pub fn formation_with_primary(
     }
 
     let galera = responding_server(snapshot, primary).and_then(|server| server.galera.as_ref());
-    let galera =
-        galera.ok_or_else(|| format!("{} does not respond", snapshot.pod_name(primary)))?;
+    let galera = galera.ok_or_else(|| {
+        WaitReason::new(format!("{} does not respond", snapshot.pod_name(primary)))
+    })?;
     Ok(ExpectedTopology::Galera {
         state_uuid: galera.status.cluster_state_uuid,
     })
@@ -524,7 +526,7 @@ impl Procedure for Switchover {
         first: &Snapshot,
         second: &Snapshot,
         aborting: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         match &self.primary_move {
             Some(primary_move) if !aborting => {
                 Ok(primary_move.ensure_no_new_writes(first, second)?)

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::testing::{healthy_replication, member_files_mut, server_report_mut};
 
 const REPLICATION_TOPOLOGY: ExpectedTopology = ExpectedTopology::Replication {
@@ -70,7 +71,9 @@ fn replicas_that_are_writable_by_their_configuration_are_restarted_as_they_are()
     let made_writable = cluster_with_replicas(false, true);
     assert_eq!(
         verify_healthy(&made_writable),
-        Err("db-1 accepts writes, although db-0 is the primary".to_owned())
+        Err(WaitReason::new(
+            "db-1 accepts writes, although db-0 is the primary"
+        ))
     );
     assert_eq!(
         writable_replicas_note(&cluster_with_replicas(true, true), REPLICATION_TOPOLOGY),

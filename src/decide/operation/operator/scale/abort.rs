@@ -12,7 +12,6 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::wait_reason::WaitReason;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
 use crate::model::ordinal_range::OrdinalRange;
@@ -102,11 +101,8 @@ fn remove_added_replicas(
     }
 
     // A pod that never became a replica may be removed, if the others are healthy without it.
-    let others_health = checks::current_replication_formation(snapshot).and_then(|formation| {
-        formation
-            .verify_healthy(snapshot, &BTreeSet::from([newest]))
-            .map_err(WaitReason::new)
-    });
+    let others_health = checks::current_replication_formation(snapshot)
+        .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::from([newest])));
     if let Err(why) = others_health {
         return wait_decision(why, OPERATOR_BUSY_TIMEOUT);
     }

@@ -111,7 +111,7 @@ impl Procedure for OperatorScale {
         first: &Snapshot,
         second: &Snapshot,
         aborting: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         // An abort may remove a server that never became a replica.
         if aborting {
             Ok(())
@@ -280,9 +280,7 @@ fn suspended_operator_refusal(snapshot: &Snapshot, view: &OperatorView) -> Refus
 
 /// Checks that every replica replicates from the primary, has caught up, is read-only and is Ready.
 fn ensure_replicas_healthy(snapshot: &Snapshot) -> Result<(), WaitReason> {
-    checks::current_replication_formation(snapshot)?
-        .verify_healthy(snapshot, &BTreeSet::new())
-        .map_err(WaitReason::new)
+    checks::current_replication_formation(snapshot)?.verify_healthy(snapshot, &BTreeSet::new())
 }
 
 fn decide_operator_scale(

@@ -47,6 +47,7 @@ use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::manager::rollout::{
     RolloutSettings, ensure_partition_is_respected, unapplied_rollout_change,
 };
+use crate::decide::wait_reason::WaitReason;
 use planner::UpgradePlanner;
 use pods::{
     has_update_revision, outdated_pods, pods_failing_to_start, pods_with_new_image, template_image,
@@ -212,15 +213,15 @@ pub fn begin_upgrade(
     }
 
     let broken = pods_failing_to_start(snapshot, &outdated);
-    let formation = match ExpectedTopology::from_snapshot(snapshot, "upgrade", &broken)? {
+    let formation = match ExpectedTopology::from_snapshot(snapshot, "upgrade", &broken) {
         Ok(formation) => formation,
-        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
     if let Err(why) = formation.verify_healthy(snapshot, &broken) {
         let summary = format!("{} is not healthy, so no pod of it is replaced", set.name);
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
             .into_transient()
-            .with_evidence([why])
+            .with_evidence([why.into()])
             .suggest_plugin(&format!("status {}", set.name));
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -421,7 +422,7 @@ impl Procedure for Upgrade {
         first: &Snapshot,
         second: &Snapshot,
         aborting: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), WaitReason> {
         match &self.primary_move {
             // The old primary has every transaction, and depends on no other server.
             Some(_) if aborting => return Ok(()),

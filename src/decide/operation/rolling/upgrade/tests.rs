@@ -162,9 +162,8 @@ fn other_containers_of_the_pods_are_named() {
         .map(|(name, image)| (name.to_owned(), image.to_owned()))
         .collect();
 
-    let formation = ExpectedTopology::from_snapshot(&snapshot, "upgrade", &BTreeSet::new())
-        .unwrap()
-        .unwrap();
+    let formation =
+        ExpectedTopology::from_snapshot(&snapshot, "upgrade", &BTreeSet::new()).unwrap();
     let now = RolloutSettings::from_snapshot(&snapshot).unwrap();
     let subject = Upgrade {
         formation,
