@@ -45,7 +45,7 @@ pub struct RecoverArgs {
     #[command(flatten)]
     pub flags: BootstrapFlags,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -53,7 +53,7 @@ pub struct BootstrapArgs {
     #[command(flatten)]
     pub flags: BootstrapFlags,
     #[command(flatten)]
-    pub one: PodChangeArgs,
+    pub pod_change: PodChangeArgs,
 }
 
 #[derive(Args, Clone, Copy, Debug)]

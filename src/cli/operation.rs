@@ -79,7 +79,7 @@ pub struct RebuildArgs {
     #[arg(long, help_heading = "Changes")]
     pub new_volume: bool,
     #[command(flatten)]
-    pub one: PodChangeArgs,
+    pub pod_change: PodChangeArgs,
 }
 
 /// Roll out a new image, one pod at a time
@@ -108,7 +108,7 @@ pub struct UpgradeArgs {
     #[arg(long, help_heading = "Changes")]
     pub allow_lts_skip: bool,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 /// Restart the pods of a cluster, one at a time
@@ -123,7 +123,7 @@ pub struct RestartArgs {
     #[arg(long, value_name = "POD", help_heading = "Changes")]
     pub pod: Option<PodName>,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 /// Move the primary to another server, without data loss
@@ -159,7 +159,7 @@ pub struct SwitchoverArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, help_heading = "Changes")]
     pub drain: Option<Duration>,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 /// Restore a backup or any SQL dump
@@ -214,7 +214,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Changes")]
     pub replicas: Option<u32>,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 impl RestoreArgs {
@@ -288,7 +288,7 @@ pub struct FailoverArgs {
     #[arg(long, value_enum, default_value_t, help_heading = "Changes")]
     pub routing: Routing,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -328,7 +328,7 @@ pub struct ScaleArgs {
     )]
     pub accept_data_loss: Vec<String>,
     #[command(flatten)]
-    pub whole: ClusterChangeArgs,
+    pub cluster_change: ClusterChangeArgs,
 }
 
 /// Arguments of commands about one pod.
@@ -392,7 +392,7 @@ pub struct AbortArgs {
     #[arg(long, help_heading = "Changes")]
     pub give_up: bool,
     #[command(flatten)]
-    pub going: ResumeArgs,
+    pub resume: ResumeArgs,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -32,5 +32,5 @@ pub struct BackupExtractArgs {
     #[arg(short = 'D', long, value_name = "NAME")]
     pub database: Vec<String>,
     #[command(flatten)]
-    pub beside: HelperPodArgs,
+    pub helper_pod: HelperPodArgs,
 }

@@ -18,5 +18,5 @@ pub struct BackupListArgs {
     #[arg(value_hint = ValueHint::DirPath, value_parser = location_parser())]
     pub folder: Option<BackupLocation>,
     #[command(flatten)]
-    pub beside: HelperPodArgs,
+    pub helper_pod: HelperPodArgs,
 }

@@ -20,7 +20,7 @@ pub struct BackupVerifyArgs {
     #[arg(long, value_enum, default_value_t)]
     pub level: VerifyLevel,
     #[command(flatten)]
-    pub beside: HelperPodArgs,
+    pub helper_pod: HelperPodArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

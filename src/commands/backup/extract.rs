@@ -38,11 +38,11 @@ pub fn run_backup_extract(
 ) -> Exit {
     let work = async {
         ensure_can_create(&BackupLocation::Local(args.to.clone()))?;
-        let storages = StorageOpener::new(request, &args.beside, process);
+        let storages = StorageOpener::new(request, &args.helper_pod, process);
         let source = AccessibleBackup::prepare(&args.file, &storages, printer).await?;
         let cluster = ClusterHandle::find(
             request,
-            args.beside.like.as_ref(),
+            args.helper_pod.like.as_ref(),
             source.origin_cluster_name(),
             process,
         )
@@ -54,7 +54,7 @@ pub fn run_backup_extract(
             databases: &args.database,
         };
         extraction
-            .run(&cluster, &args.beside, request.pod_timeout, printer)
+            .run(&cluster, &args.helper_pod, request.pod_timeout, printer)
             .await
     };
 

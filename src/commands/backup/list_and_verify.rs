@@ -36,7 +36,7 @@ pub fn run_backup_list(
         .folder
         .clone()
         .unwrap_or_else(|| BackupLocation::Local(".".into()));
-    let storages = StorageOpener::new(request, &args.beside, process);
+    let storages = StorageOpener::new(request, &args.helper_pod, process);
     let listing = async {
         let folder = storages.resolve_folder(&folder).await?;
         let list = async |storage: &dyn Storage| Ok(storage.list_backups(&folder.path()).await?);
@@ -76,7 +76,7 @@ async fn verify_checksum(
     process: &Process,
     printer: &mut Printer,
 ) -> Result<StoredBackup, Failure> {
-    let storages = StorageOpener::new(request, &args.beside, process);
+    let storages = StorageOpener::new(request, &args.helper_pod, process);
     let place = &storages.resolve_backup(&args.file).await?;
     let no_checksum_error = || {
         Failure::new(
@@ -114,11 +114,11 @@ async fn verify_by_restoring(
     process: &Process,
     printer: &mut Printer,
 ) -> Result<StoredBackup, Failure> {
-    let storages = StorageOpener::new(request, &args.beside, process);
+    let storages = StorageOpener::new(request, &args.helper_pod, process);
     let source = AccessibleBackup::prepare(&args.file, &storages, printer).await?;
     let cluster = ClusterHandle::find(
         request,
-        args.beside.like.as_ref(),
+        args.helper_pod.like.as_ref(),
         source.origin_cluster_name(),
         process,
     )
@@ -162,7 +162,7 @@ async fn verify_by_restoring(
         default_database: None,
         validate: &validate,
     }
-    .run(&cluster, &args.beside, printer, checking)
+    .run(&cluster, &args.helper_pod, printer, checking)
     .await?;
 
     let report = StoredBackup::new(&args.file, &backup);

@@ -53,8 +53,8 @@ async fn run_restore(
     printer: &mut Printer,
 ) -> Result<OperatorRestoreReport, Failure> {
     let source = requested_backup_object(args)?;
-    let target_name = args.whole.target.as_ref();
-    let write_args = args.whole.write;
+    let target_name = args.cluster_change.target.as_ref();
+    let write_args = args.cluster_change.write;
     let cluster = ClusterHandle::find(request, target_name, None, process).await?;
     if write_args.yes {
         select_target_to_change(&cluster.api, target_name, true, process.terminal).await?;

@@ -21,8 +21,8 @@ pub fn resolve_restore_source(
     let mut args = args.clone();
     if [RestoreMethod::Logical, RestoreMethod::Physical].contains(&args.method) {
         let helper_args = HelperPodArgs {
-            like: args.whole.target.clone(),
-            timeout: args.whole.write.timeout,
+            like: args.cluster_change.target.clone(),
+            timeout: args.cluster_change.write.timeout,
             ..HelperPodArgs::default()
         };
         let storages = StorageOpener::new(request, &helper_args, process);

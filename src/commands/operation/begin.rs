@@ -77,7 +77,7 @@ pub fn run_galera_recover(
     printer: &mut Printer,
 ) -> Exit {
     let intent = Intent::Recover(recovery_request(args.flags, None));
-    begin_for_cluster(&intent, request, &args.whole, process, printer)
+    begin_for_cluster(&intent, request, &args.cluster_change, process, printer)
 }
 
 fn run_scale(
@@ -102,7 +102,7 @@ fn run_scale(
     begin_for_cluster(
         &Intent::Scale(scale_request),
         request,
-        &args.whole,
+        &args.cluster_change,
         process,
         printer,
     )
@@ -114,7 +114,7 @@ fn run_rebuild(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let accepted_loss = parse_accepted_loss(&args.one.accept_data_loss);
+    let accepted_loss = parse_accepted_loss(&args.pod_change.accept_data_loss);
     let intent = |ordinal| {
         Intent::Rebuild(rebuilding::RebuildRequest {
             ordinal,
@@ -122,7 +122,7 @@ fn run_rebuild(
             accepted_loss,
         })
     };
-    begin_for_pod(intent, request, &args.one, process, printer)
+    begin_for_pod(intent, request, &args.pod_change, process, printer)
 }
 
 fn run_upgrade(
@@ -142,8 +142,8 @@ fn run_upgrade(
     // With --follow, only the partition changes. The fields that Argo CD or Flux sets are left to
     // that tool.
     let cluster_args = ClusterChangeArgs {
-        gitops_paused: args.whole.gitops_paused || args.follow,
-        ..args.whole.clone()
+        gitops_paused: args.cluster_change.gitops_paused || args.follow,
+        ..args.cluster_change.clone()
     };
     begin_for_cluster(&intent, request, &cluster_args, process, printer)
 }
@@ -158,7 +158,7 @@ fn run_restart(
         return begin_for_cluster(
             &Intent::Restart(None),
             request,
-            &args.whole,
+            &args.cluster_change,
             process,
             printer,
         );
@@ -168,7 +168,7 @@ fn run_restart(
         return fail_invalid_pod_name(&pod.0, printer);
     };
     if let Some(other_name) = args
-        .whole
+        .cluster_change
         .target
         .as_ref()
         .map(TargetName::name)
@@ -186,7 +186,7 @@ fn run_restart(
         request,
         &ClusterChangeArgs {
             target,
-            ..args.whole.clone()
+            ..args.cluster_change.clone()
         },
         process,
         printer,
@@ -213,7 +213,7 @@ fn run_switchover(
         &Intent::Switchover(promotion),
         to,
         request,
-        &args.whole,
+        &args.cluster_change,
         process,
         printer,
     )
@@ -233,7 +233,7 @@ fn run_failover(
         has_external_routing: is_routing_external,
         accepted_loss,
     });
-    begin_promotion(&intent, to, request, &args.whole, process, printer)
+    begin_promotion(&intent, to, request, &args.cluster_change, process, printer)
 }
 
 /// Begins a switchover or a failover. `to` is the pod that the user named, which also identifies
@@ -271,7 +271,7 @@ pub fn run_galera_bootstrap(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let accepted_loss = parse_accepted_loss(&args.one.accept_data_loss);
+    let accepted_loss = parse_accepted_loss(&args.pod_change.accept_data_loss);
     let intent = |ordinal| {
         Intent::Recover(recovery_request(
             args.flags,
@@ -281,7 +281,7 @@ pub fn run_galera_bootstrap(
             }),
         ))
     };
-    begin_for_pod(intent, request, &args.one, process, printer)
+    begin_for_pod(intent, request, &args.pod_change, process, printer)
 }
 
 const fn recovery_request(

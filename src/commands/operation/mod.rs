@@ -59,10 +59,10 @@ pub fn run_operation_command(
         OperationVerb::Stop(args) => request_stop(request, args, process, printer),
         OperationVerb::Resume(args) => run_resume_or_abort(request, args, false, process, printer),
         OperationVerb::Abort(args) if args.give_up => {
-            give_up::run_give_up(request, &args.going, process, printer)
+            give_up::run_give_up(request, &args.resume, process, printer)
         }
         OperationVerb::Abort(args) => {
-            run_resume_or_abort(request, &args.going, true, process, printer)
+            run_resume_or_abort(request, &args.resume, true, process, printer)
         }
     }
 }

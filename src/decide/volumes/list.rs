@@ -15,8 +15,8 @@ use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
 use super::ownership::{ClaimOwnership, OwnershipEvidence, find_claim_ownership};
 use super::prune::{
-    LeftoverDecision, LeftoverVolumes, SurvivingData, decide_leftover, find_isolated_leftover,
-    find_leftovers, surviving_data,
+    LeftoverDecision, LeftoverVolumes, SurvivingData, SurvivorProblem, decide_leftover,
+    find_isolated_leftover, find_leftovers, surviving_data,
 };
 
 /// Everything that was read about the PVCs of one namespace.
@@ -126,7 +126,7 @@ pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) 
 
 /// The left-over volumes of a cluster, compared with its members.
 struct LeftoverAssessment {
-    survivors: Result<SurvivingData, Vec<String>>,
+    survivors: Result<SurvivingData, Vec<SurvivorProblem>>,
     leftovers: Vec<LeftoverVolumes>,
 }
 
@@ -155,10 +155,11 @@ impl LeftoverAssessment {
 
         let members = match &self.survivors {
             Ok(members) => members,
-            Err(why) => {
+            Err(problems) => {
+                let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
                 return VolumeVerdict::Keep(format!(
                     "the cluster is not healthy: {}",
-                    why.join("; ")
+                    problems.join("; ")
                 ));
             }
         };

@@ -16,6 +16,7 @@ use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, MEMBERS_UNHEALT
 use crate::decide::stability::compare_checks;
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::verdict::compute_verdict;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
@@ -214,14 +215,39 @@ pub fn autoscaler_refusal(name: &str, custody: &OtherControllers) -> Option<Refu
     }))
 }
 
+/// A problem of the remaining members that leaves open which data they have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SurvivorProblem {
+    #[error("{0} has no pod")]
+    NoPod(String),
+    #[error("{0} is being deleted")]
+    Terminating(String),
+    #[error("the server of {pod} does not respond: {why}")]
+    Unresponsive { pod: String, why: Why },
+    #[error("{0} is not Ready")]
+    NotReady(String),
+    #[error("{code}: {summary}")]
+    ErrorFinding { code: &'static str, summary: String },
+    #[error("it is unknown what kind of cluster this is")]
+    UnknownTopology,
+    #[error("not every member runs with Galera")]
+    GaleraDisabled,
+    #[error("the members do not have the same state UUID")]
+    DifferentStateUuids,
+    #[error("{0}")]
+    IncompleteComponent(WaitReason),
+    #[error("a member does not report its last commit")]
+    UnknownLastCommit,
+}
+
 /// The data that all members have, if all of them are healthy in this check.
 ///
 /// # Errors
-/// One sentence for each problem of the cluster.
-pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<String>> {
-    let mut problems: Vec<String> = snapshot
+/// Every problem of the cluster.
+pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<SurvivorProblem>> {
+    let mut problems: Vec<SurvivorProblem> = snapshot
         .expected_members()
-        .filter_map(|(ordinal, member)| member_problem(&snapshot.pod_name(ordinal), member))
+        .filter_map(|(ordinal, member)| member_problem(snapshot.pod_name(ordinal), member))
         .collect();
 
     // Failed backups do not matter for these volumes.
@@ -232,14 +258,15 @@ pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<String>>
     problems.extend(
         errors
             .filter(|finding| !finding.rule.code.starts_with("MDB6"))
-            .map(|finding| format!("{}: {}", finding.rule.code, finding.summary)),
+            .map(|finding| SurvivorProblem::ErrorFinding {
+                code: finding.rule.code,
+                summary: finding.summary.clone(),
+            }),
     );
 
     match Topology::from_snapshot(snapshot) {
         _ if !problems.is_empty() => Err(problems),
-        Topology::Unknown { .. } => Err(vec![
-            "it is unknown what kind of cluster this is".to_owned(),
-        ]),
+        Topology::Unknown { .. } => Err(vec![SurvivorProblem::UnknownTopology]),
         Topology::Galera => surviving_galera_data(snapshot).map_err(|why| vec![why]),
         Topology::Replication { .. } => Ok(match BinlogHistory::from_snapshot(snapshot) {
             Ok(logs) => SurvivingData::Replication { logs },
@@ -251,23 +278,26 @@ pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<String>>
     }
 }
 
-fn member_problem(name: &str, member: &Member) -> Option<String> {
+fn member_problem(name: String, member: &Member) -> Option<SurvivorProblem> {
     let Some(pod) = &member.pod else {
-        return Some(format!("{name} has no pod"));
+        return Some(SurvivorProblem::NoPod(name));
     };
 
     if pod.deletion_timestamp.is_some() {
-        return Some(format!("{name} is being deleted"));
+        return Some(SurvivorProblem::Terminating(name));
     }
 
     if let Err(why) = member.server.known() {
-        return Some(format!("the server of {name} does not respond: {why}"));
+        return Some(SurvivorProblem::Unresponsive {
+            pod: name,
+            why: why.clone(),
+        });
     }
 
-    (!pod.is_ready).then(|| format!("{name} is not Ready"))
+    (!pod.is_ready).then_some(SurvivorProblem::NotReady(name))
 }
 
-fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, String> {
+fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, SurvivorProblem> {
     let members: BTreeSet<Ordinal> = snapshot
         .expected_members()
         .map(|(ordinal, _)| ordinal)
@@ -280,7 +310,7 @@ fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, String> {
         .collect();
     let statuses = statuses
         .filter(|statuses| !statuses.is_empty())
-        .ok_or("not every member runs with Galera")?;
+        .ok_or(SurvivorProblem::GaleraDisabled)?;
 
     let state_uuid = statuses[0].cluster_state_uuid;
     if state_uuid.is_nil()
@@ -288,9 +318,10 @@ fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, String> {
             .iter()
             .any(|status| status.local_state_uuid != state_uuid)
     {
-        return Err("the members do not have the same state UUID".to_owned());
+        return Err(SurvivorProblem::DifferentStateUuids);
     }
-    verify_component_allowing_arbitrator(snapshot, &members, state_uuid)?;
+    verify_component_allowing_arbitrator(snapshot, &members, state_uuid)
+        .map_err(SurvivorProblem::IncompleteComponent)?;
 
     // Use the position of the member that is furthest behind.
     let committed = statuses
@@ -299,7 +330,7 @@ fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, String> {
         .collect::<Option<Vec<_>>>();
     let committed = committed
         .and_then(|seqnos| seqnos.into_iter().min())
-        .ok_or("a member does not report its last commit")?;
+        .ok_or(SurvivorProblem::UnknownLastCommit)?;
 
     Ok(SurvivingData::Galera {
         state_uuid,
@@ -316,7 +347,7 @@ pub fn confirm_surviving_data(
     first: &Snapshot,
     second: &Snapshot,
 ) -> Result<SurvivingData, Refusal> {
-    let problems = match (surviving_data(first), surviving_data(second)) {
+    match (surviving_data(first), surviving_data(second)) {
         // Positions only grow, so the second check counts.
         (Ok(before), Ok(now)) => {
             let settlement = compare_checks(first, second);
@@ -324,12 +355,12 @@ pub fn confirm_surviving_data(
             if changes.is_empty() && is_same_history(&before, &now) {
                 return Ok(now);
             }
-            changes
+            Err(unhealthy_cluster_refusal(second, &changes))
         }
-        (Err(problems), _) | (_, Err(problems)) => problems,
-    };
-
-    Err(unhealthy_cluster_refusal(second, problems))
+        (Err(problems), _) | (_, Err(problems)) => {
+            Err(unhealthy_cluster_refusal(second, &problems))
+        }
+    }
 }
 
 /// Whether two checks show data of the same history.
@@ -354,12 +385,12 @@ pub fn is_same_history(one: &SurvivingData, other: &SurvivingData) -> bool {
 
 /// The refusal to prune while members are unhealthy.
 #[must_use]
-pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: Vec<String>) -> Refusal {
+pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: &[impl ToString]) -> Refusal {
     let name = &snapshot.target.name;
     let summary =
         format!("{name} is not healthy: until it is, a left-over volume may be the best copy");
     Refusal::new(&MEMBERS_UNHEALTHY, summary)
-        .with_evidence(problems)
+        .with_evidence(problems.iter().map(ToString::to_string))
         .suggest_plugin(&format!("status {name}"))
 }
 

@@ -62,7 +62,7 @@ pub(super) fn run_logical_restore(
     let (exit, may_be_resumed) = match prepared {
         Ok(restore) => {
             let intent = Intent::LogicalRestore(Box::new(restore));
-            let exit = begin_for_cluster(&intent, request, &args.whole, process, printer);
+            let exit = begin_for_cluster(&intent, request, &args.cluster_change, process, printer);
             (
                 exit,
                 matches!(exit, Exit::Failed | Exit::TimedOut | Exit::Interrupted),
@@ -113,7 +113,7 @@ impl LocalRestoreFiles {
         ensure_can_create_file(&save_to)?;
         FileFormat::from_file_name(&save_to.to_string_lossy())
             .map_err(|error| Failure::new(FailureKind::Usage, error.to_string()))?;
-        if args.whole.write.dry_run == DryRun::None && !is_directory_writable(&save_to) {
+        if args.cluster_change.write.dry_run == DryRun::None && !is_directory_writable(&save_to) {
             let failure = Failure::new(
                 FailureKind::Usage,
                 format!("{} cannot be written", save_to.display()),
@@ -141,7 +141,7 @@ fn spool_stdin(
     if !args.reads_stdin() {
         return Ok(args.from.clone());
     }
-    if !args.whole.write.yes && args.whole.write.dry_run == DryRun::None {
+    if !args.cluster_change.write.yes && args.cluster_change.write.dry_run == DryRun::None {
         let failure = Failure::new(
             FailureKind::Usage,
             "with --from -, stdin cannot confirm the plan",
@@ -190,9 +190,13 @@ impl LogicalRestorePreparation<'_> {
         process: &Process,
         printer: &mut Printer,
     ) -> Result<RestoreRequest, Failure> {
-        let site =
-            ClusterHandle::find(self.request, self.args.whole.target.as_ref(), None, process)
-                .await?;
+        let site = ClusterHandle::find(
+            self.request,
+            self.args.cluster_change.target.as_ref(),
+            None,
+            process,
+        )
+        .await?;
         let depth = ObserveOptions {
             should_exec: true,
             pod_timeout: self.request.pod_timeout,
@@ -245,7 +249,7 @@ impl LogicalRestorePreparation<'_> {
         printer: &mut Printer,
     ) -> Result<RestoreSource, Failure> {
         let beside = HelperPodArgs {
-            timeout: self.args.whole.write.timeout,
+            timeout: self.args.cluster_change.write.timeout,
             ..HelperPodArgs::default()
         };
         let storages = site.storage_opener(&beside);
@@ -275,7 +279,7 @@ impl LogicalRestorePreparation<'_> {
             ));
         }
 
-        if self.args.whole.write.dry_run != DryRun::None {
+        if self.args.cluster_change.write.dry_run != DryRun::None {
             let backup = storages.describe_backup(&self.backup_place).await?;
             ensure_binlogs_cover_time(site, self.request, self.args, printer).await?;
             return Ok(RestoreSource::DescriptionOnly(backup));

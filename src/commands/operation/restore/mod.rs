@@ -43,7 +43,7 @@ pub fn run_restore(
             Ok((restore_request, _local_copy)) => begin_for_cluster(
                 &Intent::PhysicalRestore(Box::new(restore_request)),
                 request,
-                &args.whole,
+                &args.cluster_change,
                 process,
                 printer,
             ),
@@ -76,7 +76,8 @@ async fn prepare_physical_restore(
             .hint("leave it out for -D, --table, --into, --replace, --accounts and --from -"));
     }
 
-    let site = ClusterHandle::find(request, args.whole.target.as_ref(), None, process).await?;
+    let site =
+        ClusterHandle::find(request, args.cluster_change.target.as_ref(), None, process).await?;
     let backup = site.describe_backup(&args.from).await?.without_databases();
     if backup.method == BackupCreationMethod::Logical {
         return Err(Failure::new(
@@ -87,7 +88,7 @@ async fn prepare_physical_restore(
     }
     ensure_binlogs_cover_time(&site, request, args, printer).await?;
 
-    let local_copy = if args.whole.write.dry_run == DryRun::None {
+    let local_copy = if args.cluster_change.write.dry_run == DryRun::None {
         Some(
             AccessibleBackup::prepare(
                 &args.from,

@@ -95,9 +95,9 @@ pub fn begin_prune(
     }
 
     let original_member_data = match surviving_data(snapshot) {
-        Err(problem) if !items.is_empty() => {
+        Err(problems) if !items.is_empty() => {
             return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
-                snapshot, problem,
+                snapshot, &problems,
             )));
         }
         members => members.ok(),
@@ -193,7 +193,7 @@ impl PruneProcedure {
 
         let members = match surviving_data(snapshot) {
             Ok(members) => members,
-            Err(problem) => return Err(unhealthy_cluster_refusal(snapshot, problem).into()),
+            Err(problems) => return Err(unhealthy_cluster_refusal(snapshot, &problems).into()),
         };
         if self
             .original_member_data

@@ -4,7 +4,6 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::operation::testing::{self, NewOperation};
-use crate::decide::refusal::Refusal;
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, Database};

@@ -397,7 +397,12 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
     for (change, expected_text) in changes {
         let mut snapshot = healthy_galera();
         change(&mut snapshot);
-        let wrong = surviving_data(&snapshot).unwrap_err().join("; ");
+        let problems = surviving_data(&snapshot).unwrap_err();
+        let wrong = problems
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join("; ");
         assert!(wrong.contains(expected_text), "{expected_text}: {wrong}");
     }
 

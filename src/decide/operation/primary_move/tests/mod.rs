@@ -4,7 +4,7 @@ mod variants;
 
 use super::*;
 use crate::decide::operation::plan::StartedStep;
-use crate::model::fact::Fact;
+use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{POD_NAME_LABEL, Service};
 use crate::model::server::ReplicaHost;
 use crate::model::testing::{healthy_replication, make_unresponsive, noon, server_report_mut};

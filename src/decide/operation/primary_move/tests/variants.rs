@@ -6,7 +6,7 @@ use crate::decide::operation::primary_move::routing::{RoleLabelChange, pending_l
 use crate::decide::operation::primary_move::*;
 use crate::decide::operation::scale::datadir_if_copyable;
 use crate::model::binary_log::BinlogStart;
-use crate::model::fact::Fact;
+use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel};
 use crate::model::testing::server_report_mut;
 
