@@ -133,7 +133,7 @@ fn read_kubeconfig(path: &Path) -> Result<Option<Kubeconfig>, Failure> {
     }
 }
 
-/// The first line of a kubeconfig error. A YAML error goes on to quote lines of the file, which may
+/// The first line of a kubeconfig error. A YAML error also quotes lines of the file, which may
 /// contain credentials.
 fn first_error_line(problem: &KubeconfigError) -> String {
     problem

@@ -1,7 +1,8 @@
 //! JSON schemas of every document: files in `docs/schema/`, and a check for the tests of the
 //! screens.
 
-use schemars::JsonSchema;
+use schemars::transform::transform_subschemas;
+use schemars::{JsonSchema, Schema};
 use serde_json::{Value, json};
 
 use super::CommandOutput;
@@ -28,8 +29,22 @@ use super::volumes::{VolumeChange, VolumeList};
 use super::waited::WaitReport;
 use crate::tests::generated;
 
+/// Removes the line breaks that descriptions have from their doc comments, and keeps paragraphs.
+fn unwrap_descriptions(schema: &mut Schema) {
+    if let Some(Value::String(description)) = schema.get_mut("description") {
+        let paragraphs = description
+            .split("\n\n")
+            .map(|text| text.replace('\n', " "));
+        *description = paragraphs.collect::<Vec<_>>().join("\n\n");
+    }
+    transform_subschemas(&mut unwrap_descriptions, schema);
+}
+
 fn document_schema<T: JsonSchema>(kind: &str) -> Value {
-    let mut schema = schemars::schema_for!(T).to_value();
+    let mut schema = schemars::schema_for!(T);
+    unwrap_descriptions(&mut schema);
+
+    let mut schema = schema.to_value();
     schema["title"] = json!(kind);
     schema["properties"]["apiVersion"] = json!({"type": "string", "const": API_VERSION});
     schema["properties"]["kind"] = json!({"type": "string", "const": kind});

@@ -168,10 +168,10 @@ pub(super) fn collect_source_files(folder: &Path, into: &mut Vec<PathBuf>) {
     }
 }
 
-/// The safety rules that a line cites, as in `safety A1, B2`.
-fn cited_rules(line: &str) -> impl Iterator<Item = &str> {
-    let after = line.split("safety ").skip(1).flat_map(|text| {
-        text.split([',', ' ', ')', '.', ':', ';'])
+/// The safety rules that a text cites, as in `safety A1, B2`.
+fn cited_rules(text: &str) -> impl Iterator<Item = &str> {
+    let after = text.split("safety ").skip(1).flat_map(|rest| {
+        rest.split([',', ' ', ')', '.', ':', ';'])
             .take_while(|word| is_rule_id(word) || word.is_empty())
     });
     after.filter(|word| !word.is_empty())
@@ -195,7 +195,13 @@ fn every_cited_safety_rule_is_on_its_page() {
     let mut rules = 0;
     for path in sources {
         let text = fs::read_to_string(&path).expect("a source file can be read");
-        for rule in text.lines().flat_map(cited_rules) {
+        // A citation may continue on the next line of its comment.
+        let lines = text
+            .lines()
+            .map(|line| line.trim_start_matches([' ', '/', '!']));
+        let text = lines.collect::<Vec<_>>().join(" ");
+
+        for rule in cited_rules(&text) {
             rules += 1;
             assert!(
                 page.contains(&format!("| {rule} |")),

@@ -34,7 +34,7 @@ pub fn is_installed_by_krew_and_completed_by_kubectl(bed: &Bed) -> Result<()> {
         &["mariadb", "version", "--client"],
     )?)?;
     ensure!(
-        said == format!("Client Version: v{VERSION_TAG}"),
+        said == format!("Client Version: v{VERSION}"),
         "kubectl mariadb version said {said:?}"
     );
 
