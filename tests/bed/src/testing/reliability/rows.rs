@@ -337,6 +337,30 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: BACKUPS_HEADING,
+        scenario: "A dump in the layout of another program, one table, or a copy of a database is restored",
+        plugin_behavior: "the result is that of `mariadb < file` on every server, and writers of other databases see no error",
+        trials: &["dumps::as_the_client_loads_them", "dumps::parts_of_a_backup"],
+    },
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "The cluster rejects a statement of a dump; a restore is interrupted before or after its swap",
+        plugin_behavior: "names the line and reverts; `operation abort` needs no local file; every server is as before",
+        trials: &["dumps::rejected", "dumps::interrupted"],
+    },
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "A database is restored while clients write to it, and a transaction is open",
+        plugin_behavior: "every acknowledged row is in use or in the saved file; no writer waited longer than a second",
+        trials: &["dumps::under_writers"],
+    },
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
+        scenario: "A schedule is created, also while a pod is down, with only the [documented roles](rbac.md)",
+        plugin_behavior: "a server starts on its backup; an old backup is deleted only after a new one; no objects pile up",
+        trials: &["backup_schedule"],
+    },
+    ReliabilityRow {
+        heading: BACKUPS_HEADING,
         scenario: "A table is dropped, and an earlier physical backup or snapshot is restored",
         plugin_behavior: "with binary logs, restores every row that was acknowledged until the second before",
         trials: &["backup::to_a_second", "restore::snapshot"],
