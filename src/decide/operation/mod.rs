@@ -6,38 +6,11 @@
 //! first of the plan, and is complete when it no longer is. Resuming an operation simply means
 //! deciding again.
 //!
-//! # The folders
+//! A procedure must not act on an ordinal range that another client wrote
+//! ([`checks::gates::check_external_changes`]). A step has the same `id` in every plan, and the
+//! irreversible one is marked with [`plan::Step::into_irreversible`].
 //!
-//! A folder imports only those that come before it:
-//!
-//! 1. [`plan`], [`operator_settings`], [`checks`], [`primary_move`] and [`procedure`] are what the
-//!    operations are made of.
-//! 2. [`galera`], [`pvc`], [`switchover`], [`rolling`], [`scale`], [`rebuild`], [`restore`] and
-//!    [`operator`] are the operations.
-//! 3. [`lifecycle`] begins, records, resumes and ends any of them.
-//!
-//! # How to add an operation
-//!
-//! Write a module like [`pvc::expand`], with a function like `begin_expand` and a type that
-//! implements [`procedure::Procedure`]. The function runs on the first check, before the user is
-//! asked. It refuses, or returns the facts that the cluster will not show later. The procedure
-//! decides before every step, in any state that a killed command can leave behind. It must not act
-//! on a range that another client wrote ([`checks::gates::check_external_changes`]), and asks
-//! [`super::manager`] what mariadb-operator does differently.
-//!
-//! Register the operation in [`super::goal`], [`lifecycle::intent`] (what the user requests),
-//! [`lifecycle::task`] (what the journal stores), `cli::operation` and
-//! `commands::operation::begin`. Its examples belong in `cli::manual`, and the tests that interrupt
-//! it in `tests/operations`.
-//!
-//! Each step has one [`plan::action::Action`]: a single change that is either made or not, or a
-//! read by helper pods. A new kind of change needs a variant there, its
-//! [`plan::action::ActionProperties`], and an arm in `carry_out::executor`. A step has the same
-//! `id` in every plan. Mark the irreversible step with [`plan::Step::into_irreversible`].
-//!
-//! [`galera::bootstrap_sequence`] leads from a stopped cluster with a known bootstrap node to the
-//! running cluster. [`procedure::undo`] reverts changes of the range and of `whenScaled`, the last
-//! one first.
+//! `docs/architecture.md` describes the folders, and how to add an operation.
 
 pub mod checks;
 pub mod galera;
